@@ -46,6 +46,16 @@ export interface World {
 /** What one namespace may add to a view. Past that, all of it is left out: the rest might lack a password. */
 export const NAMESPACE_LIMITS = { containers: 500, characters: 2 ** 20 };
 
+/** nginx-proxy takes the container with this label for itself. On cgroup v2 it may find no id in `/proc`. */
+const NGINX_LABEL = 'com.github.nginx-proxy.nginx-proxy.nginx';
+
+/** Labels the viewer, unless a container has the label already. */
+function withNginxLabel(containers: Container[]): Container[] {
+  const viewer = containers.find(({ hostname }) => hostname !== undefined);
+  if (!viewer || containers.some(({ labels }) => Object.hasOwn(labels, NGINX_LABEL))) return containers;
+  return containers.map((one) => (one === viewer ? { ...one, labels: { ...one.labels, [NGINX_LABEL]: '' } } : one));
+}
+
 export const idOf = (...parts: unknown[]): string => createHash('sha256').update(JSON.stringify(parts)).digest('hex');
 
 /** Undefined for a service that the pod does not see. One with the host's network meets all of its own project. */
@@ -99,5 +109,6 @@ export function containersFor(viewer: Viewer, world: World): { containers: Conta
       });
     }
   }
-  return { containers: [...groups.values()].flatMap(({ containers }) => containers), oversized: [...oversized] };
+  const containers = withNginxLabel([...groups.values()].flatMap((group) => group.containers));
+  return { containers, oversized: [...oversized] };
 }

@@ -60,7 +60,7 @@ export const createNodeCompose =
         if (!isOfProject(config.pod)) return runtime.createContainer(config, warn);
         sandboxes.add(config.sandboxId);
         return runtime.createContainer(
-          { ...config, mounts: [...config.mounts, ...(await socketMounts(config))] },
+          { ...config, defaultCgroupNamespace: true, mounts: [...config.mounts, ...(await socketMounts(config))] },
           warn,
         );
       },

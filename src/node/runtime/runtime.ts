@@ -151,6 +151,8 @@ export interface ContainerConfig {
   /** Nothing in `/proc` and `/sys` is hidden. Only in a user namespace. */
   readonly unmaskedProc?: boolean;
   readonly privileged: boolean;
+  /** On Docker, a privileged container gets the engine's default cgroup namespace instead of the host's. */
+  readonly defaultCgroupNamespace?: boolean;
   readonly readOnlyRootfs: boolean;
   readonly addCapabilities: readonly string[];
   readonly dropCapabilities: readonly string[];

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, readlink, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, readlink, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { ImageCollector } from '../../../src/node/images/image-collector.js';
 import { DockerRuntime } from '../../../src/node/runtime/docker/docker-runtime.js';
+import { PLAIN_ENGINE, type EngineFeatures } from '../../../src/node/runtime/docker/features.js';
 import { BUSYBOX_IMAGE, ensureBusybox, findOrStartDocker } from '../../simulator/docker-host.js';
 import type { ContainerConfig, Sandbox, SandboxConfig } from '../../../src/node/runtime/runtime.js';
 import { runtimeContract } from './runtime-contract.js';
@@ -128,6 +129,50 @@ describe('docker sandboxes with a pod network', function () {
     assert.deepEqual(await run('plain', {}), ['plain.example', '0', 'Seccomp:', '2', '']);
     const port = { 'net.ipv4.ip_unprivileged_port_start': '80' };
     assert.deepEqual(await run('tuned', port), ['tuned.example', '80', 'Seccomp:', '2', '']);
+  });
+
+  it('get /etc/hostname from the runtime where the engine leaves it empty', async function () {
+    const host = await findOrStartDocker();
+    if ('unavailable' in host) this.skip();
+    cleanups.push(() => host.stop());
+    await ensureBusybox(host.dockerHost);
+    const stateDirectory = await mkdtemp(join(tmpdir(), 'skein-runtime-'));
+    cleanups.push(() => rm(stateDirectory, { recursive: true, force: true }));
+    const options = { dockerHost: host.dockerHost, stateDirectory, scope: `name-${process.pid}` };
+    const runtime = new DockerRuntime({ clock: systemClock, log: silentLogger, network: NO_NETWORK }, options);
+    // Whatever its version, the engine is taken for one of those.
+    let features = PLAIN_ENGINE;
+    Object.defineProperty(runtime, 'engineFeatures', {
+      get: () => features,
+      set(read: EngineFeatures) {
+        features = { ...read, omitsHostname: true };
+      },
+    });
+    await runtime.start();
+    cleanups.push(() => runtime.stop());
+    for (const [name, lone] of Object.entries({ joined: false, lone: true })) {
+      const dns = { servers: ['127.0.0.1'], searches: [], options: [] };
+      const sandbox = await runtime.runSandbox({ ...sandboxConfig(name), dns, lone });
+      const id = await runtime.createContainer(containerConfig(sandbox, BUSYBOX_IMAGE));
+      let output = '';
+      try {
+        await runtime.startContainer(id);
+        const onStdout = (data: Uint8Array) => (output += Buffer.from(data).toString());
+        const command = ['sh', '-c', 'cat /etc/hostname; grep -c "0.hostname /etc/hostname" /proc/self/mountinfo'];
+        const signal = new AbortController().signal;
+        await runtime.exec(id, { command, tty: false, stdin: undefined, onStdout, onStderr: onStdout, signal });
+      } finally {
+        await runtime.removeContainer(id);
+        await runtime.removeSandbox(sandbox.id);
+      }
+      assert.equal(output, `${name}.example\n1\n`);
+      assert.equal(sandbox.id.startsWith('lone-'), lone);
+    }
+    const left = await readdir(join(stateDirectory, 'sandboxes'));
+    assert.deepEqual(
+      left.filter((file) => file.endsWith('.hostname')),
+      [],
+    );
   });
 });
 

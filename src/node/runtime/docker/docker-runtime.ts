@@ -43,7 +43,7 @@ import { InspectionCache } from './inspection-cache.js';
 import { Inventory } from './inventory.js';
 import { containerName, DEFAULT_SCOPE, LABEL, podOf } from './labels.js';
 import { Listing, type Observed } from './listing.js';
-import { joinOf, sandboxOf, type InspectedContainer } from './observation.js';
+import { joinOf, namingOf, sandboxOf, type InspectedContainer } from './observation.js';
 import { SingleContainerPods } from './single-container-pods.js';
 import { enableGroupKill } from '../oom.js';
 import { lowestOomScore, mayRaiseLimits } from '../oom-score.js';
@@ -272,8 +272,20 @@ export class DockerRuntime implements Runtime {
     return this.imageVolumes.create(config, this.engineFeatures.directory ?? '', (staged) => this.create(staged, warn));
   }
 
-  private async create(config: ContainerConfig, warn?: Warn): Promise<string> {
+  private async withHostnameFile(config: ContainerConfig): Promise<ContainerConfig> {
+    const containerPath = '/etc/hostname';
+    if (config.mounts.some((mount) => mount.containerPath === containerPath)) return config;
+    const { hostname, hostNetwork, resolvConfPath } =
+      this.lone.recordOf(config.sandboxId) ?? namingOf(await this.inspections.known(config.sandboxId));
+    if (hostNetwork || resolvConfPath === undefined) return config;
+    const hostPath = await this.resolvConfs.writeHostname(resolvConfPath, hostname);
+    const mount = { hostPath, containerPath, readOnly: config.readOnlyRootfs, relabel: true };
+    return { ...config, mounts: [...config.mounts, { ...mount, propagation: 'private' }] };
+  }
+
+  private async create(wanted: ContainerConfig, warn?: Warn): Promise<string> {
     await this.findingCgroup;
+    const config = this.engineFeatures.omitsHostname ? await this.withHostnameFile(wanted) : wanted;
     if (this.lone.has(config.sandboxId)) return this.lone.create(config, this.setting(), warn);
     const place = joinOf(await this.inspections.known(config.sandboxId));
     const body = containerSpecification(config, place, this.setting());

@@ -10,6 +10,8 @@ export interface EngineFeatures {
   readonly recursiveReadOnly: boolean;
   /** It mounts images (since API 1.48). */
   readonly imageMounts?: boolean;
+  /** It leaves `/etc/hostname` empty where it does not manage the network (since Docker 28, API 1.48). */
+  readonly omitsHostname?: boolean;
   /** It keeps layers with the overlay2 driver. */
   readonly overlay2?: boolean;
   /** systemd keeps the control groups. */
@@ -65,6 +67,7 @@ export async function readFeatures(engine: DockerEngine): Promise<EngineFeatures
     seLinux: has('selinux'),
     recursiveReadOnly: (await engine.apiMinor()) >= 44,
     imageMounts: (await engine.apiMinor()) >= 48,
+    omitsHostname: (await engine.apiMinor()) >= 48,
     overlay2: Driver === 'overlay2',
     bySystemd: CgroupDriver === 'systemd',
     cgroupV2: CgroupVersion === '2',

@@ -78,7 +78,8 @@ export class DockerImages {
     const [name = '', digest] = reference.split('@');
     const seen =
       (await this.inspect(reference)) ?? (digest === undefined ? undefined : await this.inspect(pinnedTag(digest)));
-    if (!seen) return undefined;
+    // The containerd image store also shows an image whose configuration and layers are missing.
+    if (!seen?.Os) return undefined;
     const image = imageOf(seen);
     const pinned = digest !== undefined && (seen.RepoTags ?? []).includes(pinnedTag(digest));
     return {
@@ -194,11 +195,14 @@ export class DockerImages {
       },
     );
     const tags: string[] = [];
-    for (const line of await finish(stream, 'ERR_RUNTIME')) {
+    const lines = await finish(stream, 'ERR_RUNTIME');
+    this.changed();
+    for (const line of lines) {
+      // The containerd image store reports an incomplete archive as a plain message.
+      if (line.startsWith('Error unpacking image')) throw new RuntimeError('ERR_RUNTIME', line.trim());
       const loaded = /^Loaded image(?: ID)?: (\S+)/.exec(line);
       if (loaded?.[1] !== undefined) tags.push(loaded[1]);
     }
-    this.changed();
     return tags;
   }
 

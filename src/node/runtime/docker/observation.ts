@@ -32,6 +32,7 @@ export interface InspectedContainer {
     readonly FinishedAt: string;
   };
   readonly Config: {
+    readonly Hostname?: string;
     readonly Labels: LabelMap;
     readonly Tty: boolean;
     readonly OpenStdin: boolean;
@@ -132,6 +133,12 @@ export function joinOf(seen: InspectedContainer): SandboxJoin {
     resolvConfPath: seen.Config.Labels[LABEL.resolvConf],
   };
 }
+
+export const namingOf = ({ Config, HostConfig }: InspectedContainer) => ({
+  hostname: Config.Hostname ?? '',
+  hostNetwork: HostConfig.NetworkMode === 'host',
+  resolvConfPath: Config.Labels[LABEL.resolvConf],
+});
 
 export function isSandbox(labels: LabelMap): boolean {
   return labels[LABEL.kind] === 'sandbox';

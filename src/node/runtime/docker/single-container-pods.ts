@@ -71,6 +71,10 @@ export class SingleContainerPods {
     return this.sandboxes.get(sandboxId) !== undefined;
   }
 
+  recordOf(sandboxId: string): LoneSandbox | undefined {
+    return this.sandboxes.get(sandboxId);
+  }
+
   /** Files of sandboxes that are in use. */
   get resolvConfPaths(): string[] {
     return this.sandboxes.list().flatMap(({ resolvConfPath = '' }) => resolvConfPath);

@@ -144,6 +144,10 @@ const runtimeOf = ({ handler }: Pick<SandboxConfig, 'handler'>) => (handler === 
 const userNamespace = ({ remapsUsers }: EngineFeatures, host: boolean) =>
   remapsUsers && host ? { UsernsMode: 'host' } : {};
 
+/** On cgroup v2, Docker's default is a private one, while Kubernetes gives privileged containers the host's. */
+const cgroupNamespace = ({ privileged, defaultCgroupNamespace }: ContainerConfig, { cgroupV2 }: EngineFeatures) =>
+  cgroupV2 && privileged && !defaultCgroupNamespace ? { CgroupnsMode: 'host' } : {};
+
 const seLinuxOptions = (label: SeLinuxLabel = {}) =>
   Object.entries(label).flatMap(([part, value]) => (value ? [`label=${part}:${value}`] : []));
 
@@ -204,6 +208,7 @@ export function containerSpecification(
       OomScoreAdj: Math.max(resources.oomScoreAdj, setting.lowestOomScore),
       ...(ulimits.length > 0 ? { Ulimits: ulimits } : {}),
       Privileged: config.privileged,
+      ...cgroupNamespace(config, setting.features),
       ReadonlyRootfs: config.readOnlyRootfs,
       CapAdd: config.addCapabilities.map(capability),
       CapDrop: config.dropCapabilities.map(capability),

@@ -33,16 +33,16 @@ const namespaceOf = (name: string) => ({ metadata: { name, labels: name === 'str
 
 function podOf(namespace: keyof typeof SERVICES_OF, service: string): Json {
   const { metadata, spec } = projectOf(namespace).workload(service).spec.template;
-  return { metadata: { ...metadata, namespace }, spec };
+  return { metadata: { ...metadata, namespace, name: service }, spec };
 }
 
-function viewOf(namespace: keyof typeof SERVICES_OF, container: string, inWiki = 1) {
+function viewOf(namespace: keyof typeof SERVICES_OF, container: string, inWiki = 1, address?: string) {
   const replicasOf = ({ metadata }: Json) =>
     Array.from({ length: metadata.namespace === 'wiki' ? inWiki : 1 }, (_, i) => ({
       address: `10.0.0.${i}`,
       isReady: true,
     }));
-  const viewer = { pod: podOf(namespace, container), container, id: undefined, address: undefined };
+  const viewer = { pod: podOf(namespace, container), container, id: undefined, address };
   return containersFor(viewer, { services: services(), namespaceOf, replicasOf }).containers;
 }
 
@@ -53,6 +53,16 @@ describe('the shared networks of Compose projects', () => {
     assert.deepEqual(names(viewOf('stranger', 'spy')), ['stranger-spy-1']);
     assert.deepEqual(names(viewOf('edge', 'proxy', 501)), ['edge-proxy-1']);
     assert.doesNotMatch(JSON.stringify(viewOf('edge', 'proxy')), /hunter2|wiki_default|inner/);
+  });
+
+  it('mark the viewer, so that nginx-proxy finds itself without an id', () => {
+    const marked = viewOf('edge', 'proxy', 1, '10.0.0.0').filter(
+      ({ labels }) => 'com.github.nginx-proxy.nginx-proxy.nginx' in labels,
+    );
+    assert.deepEqual(
+      marked.map(({ name }) => name),
+      ['edge-proxy-1'],
+    );
   });
 
   it("resolve names for their members only, and never in place of a project's own", async () => {

@@ -4,6 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, type RequestListener } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { inspect } from 'node:util';
 import { systemClock, type Clock } from '../../../../src/base/clock.js';
 import { DockerEngine, statusOf } from '../../../../src/node/runtime/docker/engine.js';
@@ -117,6 +118,22 @@ describe('calls of the docker engine', () => {
           /invalid reference format/,
         );
       },
+    );
+  });
+
+  it('take an image without its configuration for absent, and its load for failed', async () => {
+    const lines = ['Loaded image: app:1\n', 'Error unpacking image app:1: content digest sha256:1: not found\n'];
+    await withEngine(
+      (request, response) => {
+        const answers = request.method === 'POST' ? lines.map((stream) => ({ stream })) : [{ Id: 'sha256:1', Os: '' }];
+        request.resume().on('end', () => response.end(answers.map((one) => `${JSON.stringify(one)}\n`).join('')));
+      },
+      async (engine) => {
+        const images = new DockerImages(engine, systemClock);
+        await assert.rejects(images.load(Readable.from([Buffer.from('archive')])), /Error unpacking image app:1/);
+        assert.equal(await images.status('app:1'), undefined);
+      },
+      new ManualClock(),
     );
   });
 

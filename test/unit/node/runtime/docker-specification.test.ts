@@ -109,6 +109,12 @@ describe('docker specifications of containers', () => {
     assert.deepEqual(own.HostConfig['Mounts'], [{ Type: 'bind', Source: '/s', Target: '/dev/.skein', ReadOnly: true }]);
   });
 
+  it("give privileged containers the host's cgroup namespace, unless they ask for Docker's default", () => {
+    const changes = [{ privileged: true }, { privileged: false }, { privileged: true, defaultCgroupNamespace: true }];
+    const modes = changes.map((change) => host(change, { ...PLAIN_ENGINE, cgroupV2: true })['CgroupnsMode']);
+    assert.deepEqual(modes, ['host', undefined, undefined]);
+  });
+
   it('say how a container is confined', () => {
     const options = { noNewPrivileges: true, appArmor: 'strict', seLinux: { type: 't', level: 's0:c1' } };
     const labels = ['label=type:t', 'label=level:s0:c1'];
