@@ -19,6 +19,8 @@ export class Agent {
   readonly dataDir: string;
   /** Variables of its environment beside those of this process. */
   readonly env: Record<string, string> = { SKEIN_REBOOT_COMMAND: 'false' };
+  /** The main module of its next start. */
+  main = MAIN;
   private child: ChildProcess | undefined;
 
   constructor(
@@ -58,7 +60,7 @@ export class Agent {
 
   /** The command line of `skein …` on this host. */
   skein(...args: string[]): { program: string; args: string[]; env: Record<string, string> } {
-    return this.lab.commandOn(this.host, commandLine(MAIN, ...args));
+    return this.lab.commandOn(this.host, commandLine(this.main, ...args));
   }
 
   /** Starts the process; does not wait until it is ready. */

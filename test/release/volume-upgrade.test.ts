@@ -1,0 +1,113 @@
+/**
+ * PostgreSQL on a replicated volume, through a rolling upgrade from the previous release and a rollback to it. Run by
+ * `scripts/release-check upgrade`, which names that release's main module in SKEIN_PREVIOUS_PROGRAM.
+ */
+import assert from 'node:assert/strict';
+import { isQuiet } from '../../src/node/volumes/replicated/lease-plan.js';
+import { postgres } from '../chaos/postgres.js';
+import type { Json } from '../e2e/harness/api.js';
+import { useCluster } from '../e2e/harness/cluster.js';
+import { MAIN } from '../e2e/harness/program.js';
+import { eachGoesOn } from '../e2e/harness/steps.js';
+import { waiter } from '../support/eventually.js';
+
+const PREVIOUS = process.env['SKEIN_PREVIOUS_PROGRAM'] ?? assert.fail('run this with scripts/release-check upgrade');
+const NAMESPACE = '/api/v1/namespaces/default';
+const HOSTS = [1, 2, 3];
+const until = waiter(120_000, { pollMs: 200 });
+
+describe('a database in a cluster of two releases', function () {
+  this.timeout(900_000);
+  const cluster = useCluster(3, { agents: false, env: { SKEIN_VOLUME_GIGABYTES: '4' } });
+  const acknowledged: number[] = [];
+  /** Clients go through a host whose agent runs. */
+  let safe = 1;
+  let [port, lastRow] = [0, 0];
+
+  const get = async (path: string): Promise<Json> => (await cluster.api(safe)).get(path);
+  const place = () => ({ address: cluster.agent(safe).address, port });
+  const pod = () => get(`${NAMESPACE}/pods/db-0`);
+  const writer = async () => Number((await pod()).spec.nodeName.slice(1));
+  const lease = async () =>
+    (await get('/apis/coordination.k8s.io/v1/namespaces/kube-system/leases')).items.find(({ metadata }: Json) =>
+      metadata.name.startsWith('volume-'),
+    );
+  const copied = () =>
+    until('the copy follows', async () => {
+      const { conditions } = (await get(`${NAMESPACE}/persistentvolumeclaims/data-db-0`)).status;
+      const { reason, message } = conditions.find(({ type }: Json) => type === 'skein.dev/Copied');
+      return reason === 'CopyFollows' && message.startsWith(`written on node h${await writer()}`);
+    });
+
+  async function commit(): Promise<boolean> {
+    const row = ++lastRow;
+    return (await postgres.commit(place(), row).catch(() => false)) && acknowledged.push(row) > 0;
+  }
+
+  /** Starts these hosts' agents anew, one after the other, while a client commits. The container must stay. */
+  async function change(hosts: readonly number[], main: string): Promise<void> {
+    const containerOf = async () => (await pod()).status.containerStatuses[0].containerID;
+    const before = await containerOf();
+    const ending = new AbortController();
+    const client = (async () => {
+      while (!ending.signal.aborted) await commit();
+    })();
+    try {
+      for (const host of hosts) {
+        safe = (host % HOSTS.length) + 1;
+        await cluster.agent(host).stop();
+        cluster.agent(host).main = main;
+        await cluster.agent(host).start();
+        await cluster.ready(host);
+        // A guard of the other release that still counted would freeze the database within this time.
+        const untilMs = performance.now() + 12_000;
+        await until('rows are committed', async () => performance.now() > untilMs && (await commit()));
+      }
+    } finally {
+      ending.abort();
+      await client;
+    }
+    const there = new Set(await postgres.rows(place()));
+    assert.deepEqual([await containerOf(), acknowledged.filter((row) => !there.has(row))], [before, []]);
+  }
+
+  before('the database runs on the previous release', async () => {
+    await postgres.prepare?.(cluster);
+    for (const host of HOSTS) cluster.agent(host).main = PREVIOUS;
+    await cluster.agent(1).start();
+    await cluster.ready(1);
+    const token = await cluster.agent(1).createToken();
+    for (const host of [2, 3]) await cluster.agent(host).start('--join', token);
+    await cluster.allReady();
+    await (await cluster.api(1)).applyYaml(await postgres.manifest());
+    port = (await get(`${NAMESPACE}/services/db`)).spec.ports[0].nodePort;
+    await until('the database starts', () => postgres.open?.(place()).then(() => true));
+    await copied();
+  });
+
+  eachGoesOn();
+
+  it('runs on when its machine is upgraded, and its Lease is still renewed by writes', async () => {
+    await change([await writer()], MAIN);
+    assert.equal(isQuiet(await lease()), false);
+  });
+
+  it('runs on when the others are upgraded, and its Lease becomes quiet', async () => {
+    const own = await writer();
+    await change(
+      HOSTS.filter((host) => host !== own),
+      MAIN,
+    );
+    await until('the Lease is quiet', async () => isQuiet(await lease()));
+  });
+
+  it('runs on when all are rolled back, and then fails over', async () => {
+    const own = await writer();
+    await change([own, ...HOSTS.filter((host) => host !== own)], PREVIOUS);
+    await copied();
+    safe = (own % HOSTS.length) + 1;
+    await cluster.lab.cut(own);
+    await until('the database commits elsewhere', async () => (await writer()) !== own && (await commit()));
+    await cluster.lab.heal(own);
+  });
+});
