@@ -126,12 +126,14 @@ for (const hasWitness of [false, true])
       const [host, row] = [await healthy(), ++lastRow];
       await until('a row is committed', () => postgres.commit(place(), row));
       await Promise.all([1, 2, 3].map((one) => cluster.agent(one).kill()));
-      for (const one of [1, 2, 3]) await lab.run('reboot', one);
+      for (const one of [1, 2, 3]) await lab.run(one === host ? 'kill' : 'reboot', one);
       await postgres.prepare?.(cluster);
       await Promise.all([1, 2, 3].filter((one) => one !== host).map((one) => cluster.agent(one).start()));
       await until('an Event says what the pod waits for', async () =>
         (await get(`${NAMESPACE}/events`)).items.some(({ message }: Json) => message.includes('has just started')),
       );
+      await lab.run('reboot', host);
+      await postgres.prepare?.(cluster);
       await cluster.agent(host).start();
       await healthy();
       assert.ok((await postgres.rows(place())).includes(row));
