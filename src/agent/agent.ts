@@ -25,7 +25,9 @@ import type { AgentConfig } from './config.js';
 import { runsPods } from './config-values.js';
 import type { WatchdogHandle } from '../cluster/quarantine/containment.js';
 import { createControlPlane } from './control-plane.js';
-import { PeerAllowlistEnforcer, registeredNames, unlessRemoved, removedText } from '../cluster/peer-allowlist.js';
+import { PeerAllowlistEnforcer, registeredNames, removedText } from '../cluster/peer-allowlist.js';
+import { RemovalGuard } from '../cluster/removal-guard.js';
+import { isBeingDemoted } from '../features/workers/feature.js';
 import { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
 import { enrol, type Enrolment } from '../cluster/joining/enrolment.js';
 import { MachineAddress } from '../platform/host/machine-address.js';
@@ -119,12 +121,25 @@ function servicesOf(peer: Peer, enrolment: Enrolment, onFailure: (error: unknown
   const ipv6 = new ClusterIpv6Setting(apiDeps, { prefix: config.ipv6Prefix, clusterId: identity.clusterId });
   const nodeSettings = nodeSettingsOf(peer, features, ipv6);
   const endPods = () => vacateNode(peer.nodeDeps, nodeSettings);
+  const removal = new RemovalGuard(
+    {
+      ...base,
+      transport: mesh.transport,
+      replica,
+      isRevoked: () => gate.isRevoked(peerId),
+      // A demoted peer keeps its pods for its start as a worker.
+      endPods: () => (isBeingDemoted(dataDir) ? Promise.resolve() : endPods()),
+      onFailure,
+    },
+    peerId,
+    dataDir,
+  );
   const node = new NodeNameClaim(
     {
       ...base,
       registry: () => replica.registry,
       isCurrent: peer.isCurrent,
-      create: () => createNode(peer.nodeDeps, nodeSettings),
+      create: () => removal.check().then(() => createNode(peer.nodeDeps, nodeSettings)),
       endPods,
       tell: (displaced) => mesh.describe({ displaced }),
     },
@@ -159,6 +174,7 @@ function servicesOf(peer: Peer, enrolment: Enrolment, onFailure: (error: unknown
   );
   const services: Service[] = [
     secondInstanceGuard({ ...base, transport: mesh.transport, replica, endPods, onFailure }, nodeName, dataDir),
+    removal,
     subscription('store-trouble', () =>
       replica.subscribe({ onDiskTrouble: (storeTrouble) => mesh.describe({ storeTrouble: storeTrouble ?? '' }) }),
     ),
@@ -172,7 +188,7 @@ function servicesOf(peer: Peer, enrolment: Enrolment, onFailure: (error: unknown
     api.release,
     search,
     gatekeeper,
-    unlessRemoved(() => gate.isRevoked(peerId), dataDir),
+    removal.checkpoint,
     certificates,
     // The certificate is refreshed first, because a peer that learns of a new address may connect at once.
     subscription('new-addresses', () =>

@@ -23,7 +23,8 @@ import { REVOKED_PEERS } from '../store/replication/revoked-peer.js';
  */
 const FAREWELL_MS = 1_000;
 
-const REMOVED = 'removed from the cluster; it may join again with an empty data directory';
+/** Peers of all releases recognize this refusal by its text. */
+export const REMOVED = 'removed from the cluster; it may join again with an empty data directory';
 
 /**
  * Returns the names of the registered peers. A removed peer may never get the new registry, so other peers' refusals
@@ -168,12 +169,3 @@ export class PeerAllowlistEnforcer implements Service {
 
 export const removedText = (dataDir: string) =>
   `this machine was removed from the cluster; to bring it back, copy what you need from ${dataDir}/volumes, run "skein reset" and join with a new token`;
-
-/** A machine that knows of its removal from an earlier run starts nothing more: its pods run elsewhere by now. */
-export function unlessRemoved(isRemoved: () => boolean, dataDir: string): Service {
-  return {
-    name: 'not-removed',
-    start: () => (isRemoved() ? Promise.reject(new Error(removedText(dataDir))) : Promise.resolve()),
-    stop: () => Promise.resolve(),
-  };
-}

@@ -45,6 +45,8 @@ export interface FeedInfo {
   /** Ids of the current service account keys: pods' tokens of other keys are replaced. */
   readonly tokenKeys?: readonly string[];
   readonly peers: readonly FeedPeer[];
+  /** Set if `servers` lacks a registered peer. The sender may be cut off, or may have been removed. */
+  readonly lacksServers?: boolean;
   /** Ids of removed peers whose Nodes still exist: no tunnel is kept to them. */
   readonly removed?: readonly string[];
   /** The worker may send `renew` instead of writing its Lease. */

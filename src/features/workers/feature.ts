@@ -27,6 +27,8 @@ import type { PathMesh } from '../../node/network/paths/mesh.js';
 import type { ComponentBase } from '../../client/component.js';
 import { workerUpkeep } from './peer/upkeep.js';
 import { prepareDemotion, RoleChange } from './role.js';
+
+export { isBeingDemoted } from './role.js';
 import { WORKER_DIRECTORY } from '../../security/ca/has-identity.js';
 
 export interface Workers extends Feature {

@@ -15,7 +15,7 @@ import type { WorkerJoinSettings } from './machine/enrol.js';
 const PROMOTION_FILE = 'promotion';
 const DEMOTION_FILE = 'demotion';
 /** The directories and files that only a peer may have, damaged stores that were set aside included. */
-const PEER_FILE = /^(?:pki|store|founder|registry|peers\.json|restored\.json|admin\.kubeconfig)(?:$|[.-])/;
+const PEER_FILE = /^(?:pki|store|founder|removed|registry|peers\.json|restored\.json|admin\.kubeconfig)(?:$|[.-])/;
 
 /** The agent ends in order to start in another role. */
 export class RoleChange extends Error {
@@ -32,6 +32,8 @@ export const preparePromotion = (dataDir: string, token: string): Promise<void> 
 
 export const prepareDemotion = (dataDir: string, token: string): Promise<void> =>
   save(join(dataDir, DEMOTION_FILE), token);
+
+export const isBeingDemoted = (dataDir: string): boolean => existsSync(join(dataDir, DEMOTION_FILE));
 
 /**
  * Whether a demoted peer keeps its token for its next start after its join has failed in that way. A refusal is not

@@ -19,6 +19,7 @@ export interface CredentialsDeps extends ControllerDeps {
 }
 
 const KEY = 'credentials';
+const MAX_KEPT_SERVERS = 16;
 const LOOK_MS = 10 * 60_000;
 /** A clock that is far off must not make it ask without end. */
 const LEAST_RENEWAL_MS = 10_000;
@@ -64,7 +65,11 @@ export class WorkerCredentials implements Service, TlsRenewals {
     return () => void this.listeners.delete(listener);
   }
 
-  follow({ ca, issuer, servers }: FeedInfo): void {
+  follow({ ca, issuer, servers: named, lacksServers }: FeedInfo): void {
+    // A peer that knows only itself must not make this worker forget the others.
+    const known = (this.feedInfo ?? this.current).servers;
+    const kept = lacksServers ? known.filter((server) => !named.includes(server)).slice(0, MAX_KEPT_SERVERS) : [];
+    const servers = [...named, ...kept];
     if (sameJson(this.feedInfo, { ca, issuer, servers })) return;
     this.feedInfo = { ca, issuer, servers };
     this.controller.queue.add(KEY);

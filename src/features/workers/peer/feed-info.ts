@@ -24,6 +24,9 @@ export const feedInfo = (
           .map((host) => `${host}:${apiPort}`)
       : [],
   ),
+  ...(replica.registry?.peers.some(
+    ({ id, witness }) => !witness && !peers.some((peer) => peer.id === id && peer.attributes['address'] !== undefined),
+  ) && { lacksServers: true }),
   removed: replica.list(REVOKED_PEERS).flatMap(({ metadata, node }) => (nodes.get('', node) ? [metadata.name] : [])),
   relaysRenewals: mesh.renewals.canRelay(replica.view?.members ?? []),
   peers: peers.map(({ id, name, liveness, attributes, observedHosts }) => ({

@@ -85,6 +85,23 @@ describe("a worker's TLS", function () {
     assert.equal(feeds.length, 0);
   });
 
+  it('keeps the addresses of other peers while its peer lacks some', async () => {
+    const deps = { ...base, save: () => Promise.resolve(), connection: () => assert.fail('nothing is renewed') };
+    const credentials = new WorkerCredentials(deps, { ...identity, servers: ['a:1', 'b:1'] });
+    const tell = (server: string, lacksServers: boolean, expected: string) => {
+      const trust = { issuer: ca.certPem, ca: ca.certPem };
+      credentials.follow({ peer: 'peer', peers: [], servers: [server], lacksServers, ...trust });
+      return until(`it knows ${expected}`, () => credentials.identity.servers.join() === expected);
+    };
+    await credentials.start();
+    try {
+      await tell('b:1', true, 'b:1,a:1');
+      await tell('a:1', false, 'a:1');
+    } finally {
+      await credentials.stop();
+    }
+  });
+
   it('follows a new CA: it trusts both, renews with a new key, and drops the old one', async () => {
     const next = await ClusterCa.create(base, 'c');
     let saved = identity;
