@@ -7,6 +7,7 @@ import { TenantWork, type TenantWorkDeps } from '../client/tenant-work.js';
 import type { Member } from '../p2p/membership-view.js';
 import type { ObjectReader } from '../store/object-store.js';
 import type { Replica } from '../store/replication/replica.js';
+import { REVOKED_PEERS } from '../store/replication/revoked-peer.js';
 import { attributesOf, diskFaultOf } from './liveness.js';
 import { majorityState } from './majority-state.js';
 
@@ -45,6 +46,10 @@ export function worldOf(store: ProblemStore, nowMs: number): World {
     nowMs,
     list: (resource, namespace) => store.list(resource, namespace),
     missing: peers.filter(({ name }) => name !== '' && !present.has(name)),
+    removed: store
+      .list(REVOKED_PEERS)
+      .map(({ node }) => node)
+      .filter((node) => !peers.some(({ name }) => name === node)),
     majority: view && majorityState(registry, view.voters),
   };
 }

@@ -4,7 +4,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { request } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ADDRESS, localAgents, startTogether, type LocalAgent } from './harness/local-agent.js';
+import { localAgents, startTogether, type LocalAgent } from './harness/local-agent.js';
 import { dump } from './harness/report.js';
 import { eachGoesOn } from './harness/steps.js';
 import { eventually } from '../support/eventually.js';
@@ -24,10 +24,6 @@ describe('a removed peer', function () {
     return one;
   };
   const namesOf = (items: readonly Json[]) => items.map(({ name }): string => name).toSorted();
-  const warned = (one: LocalAgent, words: string) =>
-    eventually(`${one.name} to warn "${words}"`, WAIT_MS, async () =>
-      (await one.status()).warnings.some((text: string) => text.includes(words)),
-    );
 
   before('three agents', async () => {
     folder = await mkdtemp(join(tmpdir(), 'skein-removal-'));
@@ -78,6 +74,7 @@ describe('a removed peer', function () {
   it('ends, is missed by nobody, and its certificate counts no more', async () => {
     await seesItsNode();
     assert.equal(await agent(1).skein(MAIN, 'peer', 'remove', 'peer-3'), 'peer "peer-3" removed; 2 registered');
+    assert.doesNotMatch(await agent(1).skein(MAIN, 'get', 'nodes'), /peer-3/);
     await eventually('the removed agent to end', WAIT_MS, () => Promise.resolve(!agent(3).running));
     assert.match(
       await agent(3).log,
@@ -113,7 +110,7 @@ describe('a removed peer', function () {
     await seesItsNode();
   });
 
-  it('that was away when it was removed is refused, and both sides say so', async () => {
+  it('that was away when it was removed is refused, ends, and does not start alone either', async () => {
     await agent(2).stop();
     await eventually('its absence to be noticed', WAIT_MS, async () => {
       const { view } = await agent(1).status();
@@ -124,14 +121,25 @@ describe('a removed peer', function () {
     await agent(1).stop();
     await agent(1).start(MAIN);
     await Promise.all([agent(1), agent(3)].map((one) => one.ready(2)));
-    await agent(2).start(MAIN);
-    // Whom it dials first depends on the peers' ids: each of the two is waited for.
-    for (const one of [agent(1), agent(3)]) {
-      const place = `(${ADDRESS}:${one.ports[1]})`;
-      await warned(agent(2), `${place} refuses this one: removed from the cluster`);
-      await warned(one, ' is refused: removed from the cluster');
-      assert.deepEqual(namesOf((await one.status()).peers), ['peer-1', 'peer-3']);
-      await eventually(`${one.name} to log it`, WAIT_MS, async () => /WARN +refused a peer/.test(await one.log));
-    }
+    const refused = await agent(2).runToEnd(MAIN);
+    assert.equal(refused.code, 1, refused.stderr);
+    assert.match(refused.stderr, /was refused by a peer.*removed from the cluster[^]*this machine was removed/);
+    // It ends at the first refusal, and whom it dials first depends on the peers' ids.
+    const staying = [agent(1), agent(3)];
+    await eventually('a peer to warn of it and to log it', WAIT_MS, async () => {
+      for (const one of staying) {
+        const { warnings } = await one.status();
+        const isWarned = warnings.some((text: string) => text.includes(' is refused: removed from the cluster'));
+        if (isWarned && /WARN +refused a peer/.test(await one.log)) return true;
+      }
+      return false;
+    });
+    for (const one of staying) assert.deepEqual(namesOf((await one.status()).peers), ['peer-1', 'peer-3']);
+    assert.doesNotMatch(await agent(1).skein(MAIN, 'get', 'nodes'), /peer-2/);
+    await Promise.all(staying.map((one) => one.kill()));
+    const alone = await agent(2).runToEnd(MAIN);
+    assert.equal(alone.code, 1, alone.stderr);
+    assert.match(alone.stderr, /this machine was removed from the cluster/);
+    assert.doesNotMatch(alone.stderr, /INFO +ready/);
   });
 });

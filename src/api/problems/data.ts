@@ -29,6 +29,7 @@ export function copyProblems({ list, missing }: World): Problem[] {
     const withFault = (node: string) => [node, state.reports.get(node)?.fault].filter(Boolean).join(': ');
     const outdated =
       state.outdated.length > 0 ? ` Behind or not ready: ${someOf(state.outdated.map(withFault), 5)}.` : '';
+    const isLost = state.outdated.length === 0 && !nodes.some(({ metadata }) => metadata.name === state.writer);
     // One absent node does not explain why a copy on another is behind.
     const dependsOn = state.outdated.map((node) => [node, state.writer]);
     return problem({
@@ -37,6 +38,10 @@ export function copyProblems({ list, missing }: World): Problem[] {
       summary: 'has no current copy',
       cause: `Only node ${state.writer} has its newest data.${outdated}`,
       remedy: 'Bring the other machines back, or add one that has room for the volume.',
+      ...(isLost && {
+        cause: `Node ${state.writer} had its only copy, and is not in the cluster any more.`,
+        remedy: 'Restore the claim from a backup, or delete it.',
+      }),
       severity: 'critical',
       afterMs: COPY_MS,
       isWait: true,

@@ -1,6 +1,8 @@
 /** The problems of nodes and witnesses, and the loss of the majority. Pure. */
 import { releaseOf, UNNAMED_RELEASE } from '../features/version.js';
 import { NODES } from '../resource.js';
+import { isUpstreamKubelet } from '../skein/node-kinds.js';
+import { isWorkerNode } from '../workers/nodes.js';
 import { REBOOT_BLOCKED } from '../skein/reboots.js';
 import type { Stored } from '../object.js';
 import type { Node } from '../types/core-v1.js';
@@ -38,8 +40,11 @@ const CONDITIONS = new Map<string, ConditionRule>([
   ...Object.entries(NODE_FAULTS).map(([fault, rule]) => [conditionTypeOf(fault), rule] as const),
 ]);
 
-const removal = (name: string, { majority }: World) =>
-  `\`skein peer remove ${majority?.held === false ? '--force ' : ''}${name}\``;
+/** Only a peer's removal needs a majority, and `--force` also gives up data without asking. */
+function removal(name: string, { majority, missing }: World): string {
+  const needsForce = majority?.held === false && missing.some((peer) => peer.name === name);
+  return `\`skein peer remove ${needsForce ? '--force ' : ''}${name}\``;
+}
 
 const unreachable = (name: string, world: World) =>
   ({
@@ -73,6 +78,16 @@ function readiness({ metadata, status }: Stored<Node>, world: World): Problem[] 
   const ready = status?.conditions?.find(({ type }) => type === 'Ready');
   if (ready?.status === 'True') return [];
   const down = { ...unreachable(metadata.name, world), sinceMs: timeOf(ready?.lastTransitionTime) };
+  const hasOtherAgent = isWorkerNode({ metadata }) || isUpstreamKubelet(metadata.labels);
+  if (world.removed?.includes(metadata.name) && !hasOtherAgent)
+    return [
+      problem({
+        ...down,
+        summary: 'is left over from a removed peer',
+        cause: 'The peer was removed or demoted, but its Node still exists, so pods and volumes may wait for it.',
+        remedy: `Finish the removal: ${removal(metadata.name, world)}. If you have demoted it, start its agent instead.`,
+      }),
+    ];
   if (ready?.status === 'Unknown') return [problem({ ...down, message: ready.message })];
   const cause = ready?.message ?? 'Its agent has not reported a status yet.';
   return [problem({ ...down, summary: 'is not ready', cause, remedy: 'Check the machine and the log of its agent.' })];
@@ -148,7 +163,7 @@ function majorityProblems(world: World): Problem[] {
         ? `This part has ${majority.present} of ${majority.registered} registered peers; it lacks ${someOf(names, 5)}. ` +
           'Leases and StatefulSets are read-only here, and replicated volumes cannot fail over.'
         : 'No sequencer is reachable, so all writes wait.',
-      remedy: `Bring the missing machines back. Only if they are gone for good, and not just cut off: ${removal('NAME', world)}.`,
+      remedy: `Bring the missing machines back. Only if they are gone for good, and not just cut off: \`skein peer remove ${majority ? '--force ' : ''}NAME\`.`,
     }),
   ];
 }

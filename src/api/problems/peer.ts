@@ -23,7 +23,8 @@ const RULES = {
   PeerUnconnected: { summary: 'has peers without a connection', remedy: 'Open the peer port (7443) between them.' },
   PeerRefused: {
     summary: 'has peers that refuse each other',
-    remedy: 'Upgrade the older one, or reset a machine that does not belong here.',
+    remedy:
+      'Upgrade the older one, or reset a machine that does not belong here. After a removal, this ends by itself within a minute of the exit of its agent.',
   },
   PeerUnresponsive: {
     summary: 'has an agent that is stopped or frozen',

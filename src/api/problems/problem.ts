@@ -24,6 +24,8 @@ export interface World {
   readonly tenants?: { run(namespace: string, check: () => Problem[]): Problem[] | undefined };
   /** The registered peers that are not in this part of the cluster. */
   readonly missing: readonly { readonly name: string; readonly witness?: boolean }[];
+  /** The names of removed peers that no registered peer has now. */
+  readonly removed?: readonly string[];
   /** Undefined while there is no sequencer. */
   readonly majority: { readonly held: boolean; readonly present: number; readonly registered: number } | undefined;
 }

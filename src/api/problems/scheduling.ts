@@ -72,7 +72,11 @@ const REASONS: readonly (readonly [
     'they violate its topology spread constraints',
     'Bring back the missing nodes, or allow more skew.',
   ],
-  ['node(s) had volume node affinity conflict', 'its volume is on another machine', 'Bring that machine back.'],
+  [
+    'node(s) had volume node affinity conflict',
+    'its volume is on another machine',
+    'Bring that machine back. If it was removed, restore the claim from a backup, or delete it.',
+  ],
   ["node(s) didn't find available persistent volumes", 'its PersistentVolumeClaim is not bound', CHECK_CLAIM],
   ['node(s) did not have enough free storage', 'there is no room for its volume', 'Claim less, or add disk space.'],
 ];

@@ -5,15 +5,15 @@ import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
 import { isNotFound } from '../../api/errors.js';
 import { rangeText } from '../../base/version-range.js';
-import { addLeavingOptions, departureOfPeer, uncordon, type LeavingFlags } from '../leaving/departure.js';
+import type { HttpClient } from '../../client/http-client.js';
+import { addLeavingOptions, departureOfPeer } from '../leaving/departure.js';
+import { removeMachine, type RemovalFlags } from '../leaving/removal.js';
 import { columns } from '../printers/columns.js';
 import { connectToStaying } from '../staying-peer.js';
 import type { ClusterStatus } from './status.js';
 import { demote, promote } from '../role-change.js';
 
-interface RemoveFlags extends ConnectionFlags, LeavingFlags {
-  readonly force?: boolean;
-}
+type RemoveFlags = ConnectionFlags & RemovalFlags;
 
 const PATH = '/skein/v1/peers';
 
@@ -23,13 +23,13 @@ export function configure(command: Command, context: CliContext): void {
   );
   addConnectionOptions(
     addLeavingOptions(command.command('remove')).description(
-      'Move its replicated volumes away, then remove a peer or worker permanently: it no longer counts for the majority, and its identity is revoked',
+      'Remove a peer or worker permanently: move its pods and replicated volumes away, revoke its identity, delete its Node, and wait for new copies. Can be run again after an interruption',
     ),
   )
     .argument('<name>', 'Name of its node, or its peer id')
     .option(
       '--force',
-      'Remove it without a majority, and whatever data it has; only if it is not running in another partition',
+      'Remove it without a majority or a drain, and whatever data it has; only if it is not running in another partition',
     )
     .action((name: string, flags: RemoveFlags) => remove(name, flags, context));
   addConnectionOptions(
@@ -67,9 +67,23 @@ async function remove(name: string, flags: RemoveFlags, context: CliContext): Pr
   const status = await asked.client.connection.json<ClusterStatus>({ path: '/skein/v1/status' });
   const client = await connectToStaying(name, status, flags, context);
   const allowDataLoss = flags.allowDataLoss === true || flags.force === true;
-  const departure = await departureOfPeer(client, status, name, { ...flags, allowDataLoss }, context);
-  departure.announce();
-  const cordoned = await departure.moveVolumes();
+  const deps = {
+    client,
+    status: () => client.connection.json<ClusterStatus>({ path: '/skein/v1/status' }),
+    departure: (node: string, now: ClusterStatus) =>
+      departureOfPeer(client, now, node, { ...flags, allowDataLoss }, context),
+    revoke: () => revoke(client, status, name, flags, context),
+  };
+  await removeMachine(deps, name, flags, context);
+}
+
+async function revoke(
+  client: HttpClient,
+  status: ClusterStatus,
+  name: string,
+  flags: RemoveFlags,
+  context: CliContext,
+) {
   const path = `${PATH}/${encodeURIComponent(name)}${flags.force ? '?force=true' : ''}`;
   try {
     const answer = await client.connection.json<{ registered: number; worker?: string }>({ method: 'DELETE', path });
@@ -84,8 +98,5 @@ async function remove(name: string, flags: RemoveFlags, context: CliContext): Pr
   } catch (error) {
     if (isNotFound(error)) throw new CliError(`no peer "${name}" is registered`, 1, { cause: error });
     throw error;
-  } finally {
-    // The Node of a peer stays, and a machine may join under its name again.
-    if (cordoned !== undefined) await uncordon(client, cordoned, context);
   }
 }

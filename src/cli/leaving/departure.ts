@@ -3,7 +3,7 @@
  * `--allow-data-loss`, and move replicated volumes away with a final copy. Only data that was named is ever given up.
  */
 import type { Command } from 'commander';
-import { ApiError, isConflict, isNotFound } from '../../api/errors.js';
+import { ApiError, isNotFound } from '../../api/errors.js';
 import { isUpstreamKubelet } from '../../api/skein/node-kinds.js';
 import { isReady } from '../../api/readiness.js';
 import { LEASES, NODES, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
@@ -13,6 +13,7 @@ import { isTrashRecord, TRASH_PATH } from '../../api/storage/trash.js';
 import type { PersistentVolume } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
 import type { HttpClient } from '../../client/http-client.js';
+import { hasEnded, podsOn, unlessGone } from './drain.js';
 import { readStoredVolumes } from './stored-volumes.js';
 import type { ClusterStatus } from '../commands/status.js';
 import { connect } from '../connection.js';
@@ -32,29 +33,29 @@ export interface LeavingFlags {
 const MOVE_TIMEOUT = '10m';
 const POLL_MS = 1_000;
 const ASK_TIMEOUT_MS = 15_000;
-const NOTHING: DeparturePlan = { moving: [], losses: [] };
 
 export const addLeavingOptions = (command: Command): Command =>
   command
     .option('--allow-data-loss', 'Go on although volume data exists only on that machine')
     .option('--move-timeout <duration>', 'How long to wait for replicated volumes to move; 0 moves none', MOVE_TIMEOUT);
 
-const timeoutOf = ({ moveTimeout = MOVE_TIMEOUT }: LeavingFlags) => durationOf('--move-timeout', moveTimeout);
+export const timeoutOf = ({ moveTimeout = MOVE_TIMEOUT }: LeavingFlags): number =>
+  durationOf('--move-timeout', moveTimeout);
 const listed = (lines: readonly string[]) => lines.map((line) => `  ${printable(line)}\n`).join('');
 
 /** The Leases come first: a volume's copies are recorded before its Lease is released. */
-async function readCluster(client: Client, node: string): Promise<ClusterVolumes> {
+export async function readCluster(client: Client, node: string): Promise<ClusterVolumes> {
   const leases = (await client.list(LEASES, { namespace: 'kube-system' })).items;
   const volumes = (await client.list(PERSISTENTVOLUMES)).items;
   const nodes = (await client.list(NODES)).items;
   const snapshots = await client.list(VOLUMESNAPSHOTCONTENTS).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
   });
-  const pods = (await client.list(PODS, { fieldSelector: `spec.nodeName=${node}` })).items;
+  const pods = await podsOn(client, node);
   return { leases, volumes, nodes, pods, snapshots: snapshots?.items ?? [] };
 }
 
-function obstacleOf(cluster: ClusterVolumes, node: string, status: ClusterStatus, flags: LeavingFlags) {
+export function obstacleOf(cluster: ClusterVolumes, node: string, status: ClusterStatus, flags: LeavingFlags) {
   if (!isReady(cluster.nodes.find(({ metadata }) => metadata.name === node))) return `node ${node} is not ready`;
   if (status.majority?.held === false) return 'volumes cannot move without a majority';
   return timeoutOf(flags) === 0 ? '--move-timeout is 0' : undefined;
@@ -100,7 +101,12 @@ export class Departure {
           );
         if (moving.length === 0) return cordoned;
         if (context.clock.monotonicMs() >= deadlineMs) throw notMoved(moving);
-        if (round === 0) cordoned = await cordon(client, cluster, leaving.node, context);
+        if (round === 0) {
+          progress(context)(
+            `cordoning node ${leaving.node}, stopping the pods of these volumes and waiting for their final copies`,
+          );
+          cordoned = await cordon(client, cluster, leaving.node);
+        }
         await stopUsers(client, leaving.node, moving);
         await context.clock.sleep(POLL_MS);
       }
@@ -117,8 +123,8 @@ const notMoved = (volumes: readonly PersistentVolume[]) =>
       'See the Events of the claims. Raise --move-timeout, or give the data up with --move-timeout 0 --allow-data-loss',
   );
 
-async function cordon(client: Client, { nodes }: ClusterVolumes, node: string, context: CliContext) {
-  progress(context)(`cordoning node ${node}, stopping the pods of these volumes and waiting for their final copies`);
+/** Resolves with the node, unless it was cordoned already. */
+export async function cordon(client: Client, { nodes }: ClusterVolumes, node: string): Promise<string | undefined> {
   if (nodes.find(({ metadata }) => metadata.name === node)?.spec?.unschedulable) return undefined;
   await client.patch(NODES, '', node, 'merge', { spec: { unschedulable: true } });
   return node;
@@ -134,14 +140,11 @@ export async function uncordon(client: Client, node: string, { stderr }: CliCont
 /** Deletes them with their grace period. A disruption budget cannot keep a pod on a machine that leaves. */
 async function stopUsers(client: Client, node: string, volumes: readonly PersistentVolume[]): Promise<void> {
   const claims = new Set(volumes.map(({ spec }) => `${spec?.claimRef?.namespace}/${spec?.claimRef?.name}`));
-  for (const pod of (await client.list(PODS, { fieldSelector: `spec.nodeName=${node}` })).items) {
+  for (const pod of await podsOn(client, node)) {
     const { namespace, name, uid, deletionTimestamp } = pod.metadata;
-    const hasEnded = pod.status?.phase === 'Succeeded' || pod.status?.phase === 'Failed';
-    if (deletionTimestamp || hasEnded || !claimNamesOf(pod).some((claim) => claims.has(`${namespace}/${claim}`)))
+    if (deletionTimestamp || hasEnded(pod) || !claimNamesOf(pod).some((claim) => claims.has(`${namespace}/${claim}`)))
       continue;
-    await client.delete(PODS, namespace, name, { preconditions: { uid } }).catch((error: unknown) => {
-      if (!isNotFound(error) && !isConflict(error)) throw error;
-    });
+    await client.delete(PODS, namespace, name, { preconditions: { uid } }).catch(unlessGone);
   }
 }
 
@@ -183,21 +186,14 @@ export async function departureOfThisMachine(
   return new Departure(plan, { client, leaving }, flags, context);
 }
 
-/** The departure for `peer remove`. `target` is the name of a node, or a peer id. */
+/** The departure for `peer remove`. */
 export async function departureOfPeer(
   client: HttpClient,
   status: ClusterStatus,
-  target: string,
+  node: string,
   flags: LeavingFlags,
   context: CliContext,
 ): Promise<Departure> {
-  timeoutOf(flags);
-  const { registered = [], workers = [] } = status;
-  const node = registered.find(({ id }) => id === target)?.name ?? target;
-  // If two peers have the same name, the remaining one keeps the node and its volumes.
-  const holders = registered.filter(({ name }) => name === node).length;
-  if (holders > 1 || (holders === 0 && !workers.some(({ name }) => name === node)))
-    return new Departure(NOTHING, undefined, flags, context);
   const cluster = await readCluster(client, node);
   const leaving = { node, obstacle: obstacleOf(cluster, node, status, flags), isErased: false };
   const { losses, ...rest } = planDeparture(cluster, leaving);

@@ -96,6 +96,18 @@ describe('the list of problems', () => {
     assert.deepEqual([forces(true), forces(false)], [[false], [true, true]]);
   });
 
+  it("advises to finish a peer's removal, and no --force for a node that has no vote", () => {
+    const nodes = ['gone', 'edge'].map((name) => ({
+      metadata: { name },
+      status: { conditions: [{ type: 'Ready', status: 'Unknown' }] },
+    }));
+    const majority = { held: false, present: 1, registered: 2 };
+    const all = allRules()({ ...worldWith({ nodes }, NOW), removed: ['gone'], majority });
+    const remedyOf = (name: string) => all.find(({ about }) => about.name === name)?.remedy ?? '';
+    assert.match(remedyOf('gone'), /^Finish the removal: `skein peer remove gone`/);
+    assert.equal(remedyOf('edge'), 'Bring it back. Gone for good: `skein peer remove edge`.');
+  });
+
   it('advises another port for a port clash, and addresses only where there are pools', () => {
     assert.equal(found(clash('shop'))[0]?.remedy, 'Publish another port, or remove what uses this one.');
     const configmaps = [{ metadata: { name: 'skein-address-pools' } }];

@@ -1,0 +1,125 @@
+/**
+ * `skein peer remove`: moves a machine's volumes and pods away, ends its membership, deletes its Node, and waits for
+ * new copies of its volumes. Each step goes by the state of the cluster, so a repeated command does what is left.
+ */
+import { controllerOf, keyOf } from '../../api/object.js';
+import { NODES, PODS } from '../../api/resource.js';
+import type { Client } from '../../client/client.js';
+import type { ClusterStatus } from '../commands/status.js';
+import type { CliContext } from '../context.js';
+import { CliError, systemText } from '../failure.js';
+import { printable } from '../printers/printable.js';
+import { cordon, obstacleOf, readCluster, timeoutOf, uncordon } from './departure.js';
+import type { Departure, LeavingFlags } from './departure.js';
+import { belongsToNode, drain, hasEnded, podsOn, unlessGone } from './drain.js';
+import type { ClusterVolumes } from './plan.js';
+import { machineOf, remainsOf, volumesOn } from './remains.js';
+import { waitFor } from './waiting.js';
+
+export interface RemovalFlags extends LeavingFlags {
+  readonly force?: boolean;
+}
+
+export interface RemovalDeps {
+  /** It leads to a peer that stays, if there is one. */
+  readonly client: Client;
+  readonly status: () => Promise<ClusterStatus>;
+  readonly departure: (node: string, status: ClusterStatus) => Promise<Departure>;
+  /** Ends the membership of the peer or worker, and reports that. */
+  readonly revoke: () => Promise<void>;
+}
+
+/** Longer than an election. */
+const DELETION_MS = 60_000;
+
+/** @param target the name of a node, or a peer id. */
+export async function removeMachine(
+  deps: RemovalDeps,
+  target: string,
+  flags: RemovalFlags,
+  context: CliContext,
+): Promise<void> {
+  const { client } = deps;
+  timeoutOf(flags);
+  const status = await deps.status();
+  const { isMember, node } = machineOf(status, target);
+  // The server refuses to remove the only peer, so nothing may be stopped for it.
+  const isOnlyPeer = status.registered?.length === 1 && status.registered[0]?.name === node;
+  if (node === undefined || isOnlyPeer) return deps.revoke();
+  const before = await readCluster(client, node);
+  const uid = before.nodes.find(({ metadata }) => metadata.name === node)?.metadata.uid;
+  const affected = volumesOn(before, node);
+  const isListed = isMember || uid !== undefined;
+  if (!isListed && affected.length === 0 && !before.pods?.length) return deps.revoke();
+
+  if (isListed) {
+    const departure = await deps.departure(node, status);
+    departure.announce();
+    let cordoned = await departure.moveVolumes();
+    try {
+      if (!flags.force && obstacleOf(before, node, status, flags) === undefined) {
+        cordoned ??= await cordon(client, before, node);
+        warnOfBarePods(before, context);
+        await drain(client, node, timeoutOf(flags), context);
+        // Another machine may have failed during the drain.
+        await departure.moveVolumes();
+      }
+      if (isMember) await deps.revoke();
+    } catch (error) {
+      if (cordoned !== undefined) await uncordon(client, cordoned, context);
+      throw error;
+    }
+  }
+  try {
+    if (uid !== undefined) await deleteNode(client, node, uid, context);
+    if (!isMember) context.stdout.write(`node "${node}" removed\n`);
+    await awaitRemains(deps, node, affected, timeoutOf(flags), context);
+  } catch (error) {
+    const advice = `To finish the removal, run \`skein peer remove ${node}\` on a peer that stays`;
+    throw new CliError(`${systemText(error)}\n${advice}`, 1, { cause: error });
+  }
+}
+
+function warnOfBarePods({ pods = [] }: ClusterVolumes, { stderr }: CliContext): void {
+  for (const pod of pods.filter((one) => !controllerOf(one) && !hasEnded(one)))
+    stderr.write(`Warning: pod ${printable(keyOf(pod))} has no controller, so nothing replaces it\n`);
+}
+
+/** The uid spares the Node of a machine that has joined under the same name meanwhile. */
+async function deleteNode(client: Client, node: string, uid: string, context: CliContext): Promise<void> {
+  const left = await waitFor(context, DELETION_MS, async () => {
+    await client.delete(NODES, '', node, { preconditions: { uid } }).catch(unlessGone);
+    return [];
+  });
+  if (left !== undefined) throw new CliError(`the Node was not deleted: waited in vain for ${left}`);
+}
+
+async function awaitRemains(
+  { client, status }: RemovalDeps,
+  node: string,
+  affected: readonly string[],
+  timeoutMs: number,
+  context: CliContext,
+): Promise<void> {
+  let warnings: readonly string[] = [];
+  const left = await waitFor(context, timeoutMs, async () => {
+    const cluster = await readCluster(client, node);
+    warnings = [];
+    // A new machine has taken the name, and with it what is left.
+    if (cluster.nodes.some(({ metadata }) => metadata.name === node && !metadata.deletionTimestamp)) return [];
+    if ((await status()).majority?.held === false) {
+      warnings = ['the cluster has no majority yet, so volumes and StatefulSets cannot move. See `skein status`'];
+      return [];
+    }
+    // The others are left to the garbage collector, which gives a machine that still runs the time to stop them.
+    for (const { metadata } of (await podsOn(client, node)).filter(belongsToNode)) {
+      const options = { gracePeriodSeconds: 0, preconditions: { uid: metadata.uid } };
+      await client.delete(PODS, metadata.namespace, metadata.name, options).catch(unlessGone);
+    }
+    const remains = remainsOf(cluster, node, affected);
+    warnings = remains.warnings;
+    return remains.waits;
+  });
+  const late = left === undefined ? [] : [`the cluster still waits for ${left}. See \`skein status\``];
+  for (const warning of [...warnings, ...late]) context.stderr.write(`Warning: ${printable(warning)}\n`);
+}

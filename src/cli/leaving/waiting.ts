@@ -1,0 +1,32 @@
+/** How the steps of a removal wait. */
+import { ApiError } from '../../api/errors.js';
+import { someOf } from '../../api/problems/text.js';
+import type { CliContext } from '../context.js';
+import { printable } from '../printers/printable.js';
+import { progress } from '../service.js';
+
+const POLL_MS = 1_000;
+
+/**
+ * Repeats `step` until it names nothing to wait for, and prints what it names. Resolves with that text if the time runs
+ * out. A server's error is waited out too, because an election follows the removal of the sequencer.
+ */
+export async function waitFor(
+  context: CliContext,
+  timeoutMs: number,
+  step: () => Promise<readonly string[]>,
+): Promise<string | undefined> {
+  const { clock } = context;
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
+  for (let said = ''; ; await clock.sleep(POLL_MS)) {
+    const waits = await step().catch((error: unknown) => {
+      if (!(error instanceof ApiError) || error.code < 500) throw error;
+      return [`the cluster (${error.message})`];
+    });
+    if (waits.length === 0) return undefined;
+    const text = printable(someOf(waits, 3));
+    if (clock.monotonicMs() >= deadlineMs) return text;
+    if (text !== said) progress(context)(`waiting for ${text}`);
+    said = text;
+  }
+}
