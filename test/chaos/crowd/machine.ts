@@ -1,4 +1,4 @@
-/** The machine that gets crowded, in a cluster with two ordinary hosts of the lab. */
+/** The machine that gets crowded, in a cluster with ordinary hosts of the lab. */
 import type { Agent } from '../../e2e/harness/agent.js';
 import type { Cluster } from '../../e2e/harness/cluster.js';
 import type { Shell } from '../../release/install/shell.js';
@@ -13,7 +13,7 @@ export interface Machine {
   readonly standby: Agent;
   /** Sees the machine's cgroups and /dev/shm, also while the machine is cut off. */
   readonly shell: Shell;
-  /** Starts all three machines with their agents and images. */
+  /** Starts all machines with their agents and images. */
   open(engine: Engine, limitMs: number): Promise<void>;
   restartAgent(): Promise<void>;
   /** 0 removes the limit, and so does a power loss. */

@@ -1,11 +1,12 @@
 /**
  * The guest of `scripts/release-check.d/vm` as the crowded machine, with cgroup v2 and the installed service. This process must run in
  * the guest's network namespace, where the guest's cable is plugged into the lab's bridge.
+ *
+ * The guest is a worker, because the emulated CPU is too slow for the heartbeats of a peer.
  */
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { defaultsExist } from '../../e2e/harness/api.js';
 import { Cluster } from '../../e2e/harness/cluster.js';
 import { must } from '../../e2e/harness/command.js';
 import { archiveIn, RELEASE } from '../../release/install/release.js';
@@ -35,7 +36,7 @@ modprobe nf_conntrack && sysctl -q -p /etc/sysctl.d/99-crowd.conf
 systemctl daemon-reload && systemctl enable --now sink`;
 
 export class VmMachine implements Machine {
-  readonly text = 'a virtual machine with cgroup v2 and systemd';
+  readonly text = 'a worker in a virtual machine with cgroup v2 and systemd';
   readonly node = 'vm';
   readonly cluster = new Cluster();
   readonly shell = guest;
@@ -49,7 +50,7 @@ export class VmMachine implements Machine {
   async open(engine: Engine, limitMs: number): Promise<void> {
     const { cluster, log } = this;
     await must('ip', ['link', 'show', 'tap0']);
-    await cluster.openHosts(2);
+    await cluster.openHosts(3);
     await engine.prepare?.(cluster);
     const address = cluster.lab.address(1).replace(/\d+$/, '200');
     const bridge = /bridge (\w+)/.exec(await cluster.lab.run('status'))?.[1];
@@ -69,8 +70,7 @@ export class VmMachine implements Machine {
       `tar -C '${RELEASE}' -c install.sh SHA256SUMS '${basename(archiveIn(RELEASE))}' | '${VM}' ssh tar -x -C /root`,
     );
     await cluster.startAgents(limitMs);
-    await defaultsExist(await cluster.api(2), limitMs);
-    await guest.must(`sh install.sh --address ${address} --join '${await this.standby.createToken()}'`);
+    await guest.must(`sh install.sh --address ${address} --join '${await this.standby.createToken('--worker')}'`);
   }
 
   async restartAgent(): Promise<void> {
