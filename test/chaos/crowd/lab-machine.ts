@@ -13,6 +13,7 @@ export const localShell = new Shell('this machine', (script) => ['bash', '-c', s
 export class LabMachine implements Machine {
   readonly text = 'a host of the lab, confined by cgroups and a loop file';
   readonly node = `h${HOST}`;
+  readonly isEmulated = false;
   readonly cluster = new Cluster();
   readonly shell = localShell;
   private restarts: NodeJS.Timeout | undefined;

@@ -7,6 +7,7 @@ import type { Engine } from '../engine.js';
 export interface Machine {
   readonly text: string;
   readonly node: string;
+  readonly isEmulated: boolean;
   /** The agents on the lab's hosts. */
   readonly cluster: Cluster;
   /** The host that keeps the copies, and through which the test uses the cluster. */

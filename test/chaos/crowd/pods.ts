@@ -41,9 +41,13 @@ function affinity(nodes: readonly string[]) {
   };
 }
 
-export function databaseObjects(manifest: string, nodes: readonly string[]): Json[] {
+export function databaseObjects(manifest: string, nodes: readonly string[], isEmulated: boolean): Json[] {
   const objects = parseAllDocuments(manifest).map((document) => document.toJS() as Json);
-  for (const { kind, spec } of objects) if (kind === 'StatefulSet') spec.template.spec.affinity = affinity(nodes);
+  const pod = objects.find(({ kind }) => kind === 'StatefulSet').spec.template.spec;
+  const { port } = objects.find(({ kind }) => kind === 'Service').spec.ports[0];
+  pod.affinity = affinity(nodes);
+  // An emulated CPU needs longer to start a command in a container than the probe waits.
+  if (isEmulated) pod.containers[0].readinessProbe = { tcpSocket: { port }, periodSeconds: 5, timeoutSeconds: 5 };
   return objects;
 }
 

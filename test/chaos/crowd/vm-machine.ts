@@ -38,6 +38,7 @@ systemctl daemon-reload && systemctl enable --now sink`;
 export class VmMachine implements Machine {
   readonly text = 'a worker in a virtual machine with cgroup v2 and systemd';
   readonly node = 'vm';
+  readonly isEmulated = true;
   readonly cluster = new Cluster();
   readonly shell = guest;
 
