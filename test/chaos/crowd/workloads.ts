@@ -43,7 +43,8 @@ export class Workloads {
     await this.until(`${machine.node} is ready`, () => machine.cluster.nodeIsReady(this.api, machine.node));
     await this.cordonStandby(true);
     const writers = (['replicated', 'local'] as const).map((writer) => writerObject(writer, nodes, directory));
-    for (const object of [...databaseObjects(await engine.manifest(), nodes, machine.isEmulated), ...writers]) await this.create(object);
+    for (const object of [...databaseObjects(await engine.manifest(), nodes, machine.isEmulated), ...writers])
+      await this.create(object);
     for (const set of this.replicated)
       await this.until(`${set} has a node`, async () => (await this.pod(`${set}-0`))?.spec.nodeName);
     await this.cordonStandby(false);
