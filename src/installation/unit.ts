@@ -74,11 +74,14 @@ const reserve = (unit: string, section: string, settings: readonly string[]) => 
 
 const MEMORY_MIN = `MemoryMin=${protectedMebibytes()}M`;
 
-/** The drop-ins of every installation. A service's memory is protected only as far as that of its slice is. */
+/**
+ * The drop-ins of every installation. Pods are in a slice of their own, so the agent's reserve counts only as far as
+ * that of its slice does.
+ */
 export const DROP_INS = [
   ...STOP_ORDER,
   reserve(UNIT_NAME, 'Service', [MEMORY_MIN, `IOWeight=${IO_WEIGHT}`]),
-  reserve('system.slice', 'Slice', [MEMORY_MIN]),
+  reserve('system.slice', 'Slice', [MEMORY_MIN, 'CPUWeight=1000', `IOWeight=${IO_WEIGHT}`]),
 ];
 
 /** Drop-ins that the agent writes at its start, on machines that have the folder `where`. */
