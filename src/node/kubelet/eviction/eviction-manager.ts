@@ -38,6 +38,8 @@ export interface EvictionDeps {
   readonly faults?: FaultReporter;
   readonly metrics?: Metrics;
   readonly readings: () => Promise<Readings>;
+  /** Only the readings of the data directory's disk, which are cheap enough for every second. */
+  readonly diskReadings?: () => Promise<Readings>;
   /** Pods that run here, with what the runtime has of them. */
   readonly pods: () => readonly MeteredPod[];
   readonly meter: Pick<PodMeter, 'measure' | 'claimed'>;
@@ -59,6 +61,8 @@ export interface EvictionOptions {
   readonly transitionMs?: number;
 }
 
+/** A full disk stops the store, and the volumes are frozen 8 s later. A pod can fill it at once. */
+const DISK_LOOK_MS = 1_000;
 /** Grace of pods that a node in need ends, in seconds. */
 const GRACE_SECONDS = 1;
 /** The next pod is chosen when the last one is gone, or after this many milliseconds. */
@@ -109,7 +113,19 @@ export class EvictionManager implements Service {
           this.deps.faults?.set('PressureUnchecked', errorText(error));
         });
     };
-    this.cancel = this.deps.clock.interval(this.options.intervalMs ?? 10_000, look);
+    const { clock, diskReadings } = this.deps;
+    let wasShort = false;
+    const lookAtDisk = async () => {
+      const readings = (await diskReadings?.()) ?? {};
+      const isShort = this.options.thresholds.some((threshold) => passed(threshold, readings));
+      if (isShort && !wasShort) look();
+      wasShort = isShort;
+    };
+    const cancels = [
+      clock.interval(this.options.intervalMs ?? 10_000, look),
+      clock.interval(DISK_LOOK_MS, () => void this.alone('disk', lookAtDisk)),
+    ];
+    this.cancel = () => cancels.forEach((cancel) => cancel());
     return Promise.resolve();
   }
 

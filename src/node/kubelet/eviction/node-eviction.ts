@@ -101,6 +101,10 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
       ...deps,
       nodeEvent,
       readings: async () => readMachine(config.dataDir, await imageDirectory(), cgroups),
+      diskReadings: async () => {
+        const { room, inodes } = settings.ownsMachine ? await readDisk(config.dataDir) : {};
+        return { ...(room && { 'nodefs.available': room }), ...(inodes && { 'nodefs.inodesFree': inodes }) };
+      },
       pods,
       report,
       meter: new PodMeter({ runtime, command, clock: deps.clock, cgroups, root: config.dataDir, imageDirectory }),

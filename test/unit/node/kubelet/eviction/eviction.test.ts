@@ -151,6 +151,7 @@ describe('eviction manager', () => {
         metrics,
         log: silentLogger,
         readings: () => Promise.resolve(readings),
+        diskReadings: () => Promise.resolve(readings),
         pods: () => pods.map((one) => ({ pod: one, containers: [] })),
         meter: {
           measure: (one) => counting(one.pod.metadata.name).then(() => uses[one.pod.metadata.name]),
@@ -191,6 +192,19 @@ describe('eviction manager', () => {
       ['b', 'a'],
     );
     assert.match(await metrics.render(), /^kubelet_evictions\{eviction_signal="memory.available"\} 2$/m);
+  });
+
+  it('ends a pod that fills the disk within a second, before the volumes are frozen', async () => {
+    pods = [pod('a')];
+    uses = { a: use(0, GI) };
+    await manager.start();
+    readings = low('nodefs.available');
+    await clock.advance(1_000);
+    await manager.stop();
+    assert.deepEqual(
+      evicted.map(([name]) => name),
+      ['a'],
+    );
   });
 
   it('removes unused images before it ends a pod for the disk', async () => {
