@@ -4,20 +4,12 @@
  */
 import { isRecord } from '../../base/is-record.js';
 import { oneLine } from '../problems/text.js';
+import type { ArchiveNote } from './resources.js';
 
 const BLOCK = 512;
 const MARK = 'skein-note:';
 /** A character takes up to three bytes. */
 const MAX_REASON = 120;
-
-export interface ArchiveNote {
-  /** The directory was being written to, so the node tried to save it at one instant. */
-  readonly wasBusy: boolean;
-  /** Set if the archive is not of one instant: the reason. */
-  readonly torn?: string | undefined;
-  /** Other file systems are mounted inside the directory. */
-  readonly hasMounts: boolean;
-}
 
 export function noteFrom(value: unknown): ArchiveNote | undefined {
   if (!isRecord(value)) return undefined;

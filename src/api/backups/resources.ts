@@ -1,7 +1,6 @@
 /** The objects of scheduled backups. Both kinds are cluster-scoped, so no role within a namespace reaches them. */
 import type { KubeObject } from '../object.js';
 import type { ResourceRef } from '../resource.js';
-import type { ArchiveNote } from './archive-note.js';
 
 export const BACKUP_GROUP = 'backup.skein.dev';
 export const BACKUP_API_VERSION = `${BACKUP_GROUP}/v1`;
@@ -218,3 +217,13 @@ export interface BackupRestore extends KubeObject {
 
 export const isFinished = ({ status }: BackupRestore): boolean =>
   status?.phase === 'Completed' || status?.phase === 'Failed';
+
+/** What a node learns while it reads a plain directory. */
+export interface ArchiveNote {
+  /** The directory was being written to, so the node tried to save it at one instant. */
+  readonly wasBusy: boolean;
+  /** Set if the archive is not of one instant: the reason. */
+  readonly torn?: string | undefined;
+  /** Other file systems are mounted inside the directory. */
+  readonly hasMounts: boolean;
+}

@@ -10,7 +10,8 @@ import { isReady } from '../readiness.js';
 import { EVENTS, NODES } from '../resource.js';
 import type { Stored } from '../object.js';
 import type { Event } from '../types/core-v1.js';
-import { keyOf, MINUTE_MS, problem, timeOf, type Problem, type World } from './problem.js';
+import { lastSeenMs } from './event-order.js';
+import { keyOf, MINUTE_MS, problem, type Problem, type World } from './problem.js';
 
 const CLAIM = 'PersistentVolumeClaim';
 const TRASH = 'Run `skein volume trash list`, and restore what is needed.';
@@ -58,22 +59,6 @@ const RETURNED =
 /** The name of an Event can be any text, which must not get into a command. */
 const dismissal = ({ metadata: { namespace, name = '' } }: Event) =>
   dns1123Subdomain(name).length > 0 ? '' : ` Then dismiss this with \`kubectl -n ${namespace} delete event ${name}\`.`;
-
-export const lastSeenMs = ({ lastTimestamp, eventTime, metadata }: Event) =>
-  timeOf(lastTimestamp ?? eventTime ?? metadata.creationTimestamp) ?? 0;
-
-/** Events by the uid of what they are about, the newest first. */
-export function byUid(events: readonly Event[]): ReadonlyMap<string, readonly Event[]> {
-  const found = new Map<string, Event[]>();
-  for (const event of events.toSorted((a, b) => lastSeenMs(b) - lastSeenMs(a))) {
-    const { uid } = event.involvedObject;
-    if (!uid) continue;
-    const list = found.get(uid);
-    if (list) list.push(event);
-    else found.set(uid, [event]);
-  }
-  return found;
-}
 
 /** A user can create an Event that claims to be about another namespace. Those of the cluster are in `default`. */
 const isOwnWarning = ({ type, metadata, involvedObject }: Partial<Event>) =>

@@ -8,7 +8,7 @@ import { DAMAGED, NEARLY_FULL, NESTED_SUBVOLUMES, POD_CANNOT_FOLLOW, READ_ONLY }
 import type { Deployment } from '../types/apps-v1.js';
 import type { Job } from '../types/batch-v1.js';
 import type { Event, PersistentVolumeClaim, Pod, Service } from '../types/core-v1.js';
-import { byUid } from './events.js';
+import { byUid } from './event-order.js';
 import { workloadOf } from './owner.js';
 import { diagnosePod } from './pods.js';
 import { problem, subjectOf, timeOf, worstFirst, type Diagnosis, type Problem, type Subject } from './problem.js';

@@ -8,7 +8,7 @@ import { pathOf } from '../model/kinds.js';
 import { workloadOf } from '../../api/problems/owner.js';
 import { podState, type Tone } from '../model/pod-state.js';
 import { podProblem } from '../../api/problems/pods.js';
-import { byUid } from '../../api/problems/events.js';
+import { byUid } from '../../api/problems/event-order.js';
 import type { LogSource } from '../net/log-merge.js';
 import { Detail, Missing } from '../parts/detail.js';
 import { Events } from '../parts/events.js';

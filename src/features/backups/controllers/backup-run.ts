@@ -4,7 +4,8 @@
  * command, a claim that is deleted or Lost) are only warnings.
  */
 import type { Stored } from '../../../api/object.js';
-import { noteWarning, type ArchiveNote } from '../../../api/backups/archive-note.js';
+import { noteWarning } from '../../../api/backups/archive-note.js';
+import type { ArchiveNote } from '../../../api/backups/resources.js';
 import type { BackupName, Manifest, Problem, SavedVolume } from '../../../api/backups/catalog.js';
 import { claimClassifier, objectsOf, type StoredObject } from '../../../api/backups/contents.js';
 import { hostPathsOf, includedPathsOf, isWithin, usesPath, type HostPath } from '../../../api/backups/host-paths.js';

@@ -9,7 +9,8 @@
 import { chmod, mkdir, rm, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PassThrough, type Writable } from 'node:stream';
-import { noteBlock, type ArchiveNote } from '../../../api/backups/archive-note.js';
+import { noteBlock } from '../../../api/backups/archive-note.js';
+import type { ArchiveNote } from '../../../api/backups/resources.js';
 import type { Clock } from '../../../base/clock.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { errorText, type Logger } from '../../../base/log.js';

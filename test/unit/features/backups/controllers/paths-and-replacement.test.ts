@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { ArchiveNote } from '../../../../../src/api/backups/archive-note.js';
+import type { ArchiveNote } from '../../../../../src/api/backups/resources.js';
 import { backupsIn, manifestTags, type Manifest } from '../../../../../src/api/backups/catalog.js';
 import type { StoredObject } from '../../../../../src/api/backups/contents.js';
 import { BackupError, BACKUPRESTORES, BACKUPSCHEDULES } from '../../../../../src/api/backups/resources.js';
