@@ -30,6 +30,7 @@ import type { LocalNode } from '../cluster/node-name-claim.js';
 import { createPolicies, removePolicies } from '../node/policy/node-policies.js';
 import { createPodLogs } from './pod-logs.js';
 import { ProcessLimits } from '../node/runtime/process-limits.js';
+import { ScopeMemory } from '../node/runtime/scope-memory.js';
 import { measuredRuntime } from '../node/runtime/measured-runtime.js';
 import { createNodeVolumes } from '../node/volumes/node-volumes.js';
 import { EventEmitter } from 'node:events';
@@ -119,7 +120,7 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
       nodes,
       ...(ruleEvents ? [ruleEvents] : []),
       ...(network ? [network, networkLeftovers(network, runtime)] : []),
-      ...(processLimits ? [limitsOfRunningPods(processLimits, runtime)] : []),
+      ...(processLimits ? [limitsOfRunningPods(processLimits, runtime), new ScopeMemory(deps)] : []),
       ...(network ? [settings.sites.forNode({ ...deps, nodes }, network)] : []),
       ...(policies ? [policies.enforcer] : []),
       dns,

@@ -121,8 +121,22 @@ function itRunsPods(): void {
     await guest.must('systemctl daemon-reload');
     assert.equal(await inPod('resize', 'cd /sys/fs/cgroup && cat memory.max cpu.max'), '67108864\n40000 100000');
     assert.equal(await guest.must(`cat ${slice}/memory.max`), '201326592');
+    await untilPrints('swap is off and the group kill is on after the reload', /^0\n1$/, () =>
+      inPod('resize', 'cd /sys/fs/cgroup && cat memory.swap.max memory.oom.group'),
+    );
     await remove('resize');
     await until("the pod's slice is gone", guest.succeeds(`! ls -d ${slice}`));
+  });
+
+  it('weighs a pod like a container with the same request, and gives it a host name', async () => {
+    await apply('weights');
+    await reportOf('weights');
+    assert.equal(
+      await guest.must('cat /sys/fs/cgroup/kubepods.slice/kubepods-pod*.slice/cpu.weight'),
+      await inPod('weights', 'cat /sys/fs/cgroup/cpu.weight'),
+    );
+    assert.equal(await inPod('weights', 'cat /etc/hostname'), 'weights');
+    await remove('weights');
   });
 
   it('enforces the default AppArmor profile and a local one', async () => {
@@ -135,7 +149,7 @@ function itRunsPods(): void {
 
   it('runs a privileged container', async () => {
     await apply('privileged');
-    assert.match(await reportOf('privileged'), /unconfined.?.sees the disk.may mount/s);
+    assert.match(await reportOf('privileged'), /unconfined.?.sees the disk.may mount.0::\/kubepods\.slice\//s);
     await remove('privileged');
   });
 }

@@ -13,5 +13,6 @@ spec:
           cat /proc/self/attr/current
           [ -b /dev/vda ] && echo sees the disk
           mount -t tmpfs tmpfs /tmp && echo may mount
+          cat /proc/self/cgroup
           echo done
       securityContext: { privileged: true }

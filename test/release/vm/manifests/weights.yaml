@@ -1,0 +1,11 @@
+apiVersion: v1
+kind: Pod
+metadata: { name: weights }
+spec:
+  terminationGracePeriodSeconds: 1
+  resources: { requests: { cpu: 300m } }
+  containers:
+    - name: c
+      image: busybox:1.36
+      command: [sh, -c, 'echo done; sleep 100000']
+      resources: { requests: { cpu: 300m } }
