@@ -5,7 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 const STEPS = `ALL_STEPS=(one two)
-step_one() { :; }
+SEARCH_ONLY=()
+helper() { depends_on test/one.ts; }
+step_one() { helper; echo "$seed" >dist/seed; }
 step_two() { eval "$TWO"; }`;
 
 describe('scripts/release-check, with two steps in a repository of its own', function () {
@@ -20,19 +22,22 @@ describe('scripts/release-check, with two steps in a repository of its own', fun
   }
 
   /** Returns the steps that ran, and the exit status. */
-  function check(args: string[], two = 'true') {
+  function check(args: string[], two = 'true', command = 'scripts/release-check') {
     const env = { PATH: process.env['PATH'], TWO: two, SKEIN_RELEASE_CHECK_DIR: join(cwd, 'dist') };
-    const { stdout, status } = spawnSync('scripts/release-check', args, { cwd, env, encoding: 'utf8' });
+    const { stdout, status } = spawnSync(command, args, { cwd, env, encoding: 'utf8' });
     return [...Array.from(stdout.matchAll(/^== (.*)/gm), ([, step]) => step), status];
   }
 
   beforeEach(() => {
     cwd = mkdtempSync(join(tmpdir(), 'skein-release-check-'));
-    mkdirSync(join(cwd, 'docs/internals'), { recursive: true });
-    cpSync('scripts/release-check.d/results.mjs', join(cwd, 'scripts/release-check.d/results.mjs'));
+    for (const folder of ['docs/internals', 'src', 'test/fixtures']) mkdirSync(join(cwd, folder), { recursive: true });
+    for (const name of ['release-check.d/results.mjs', 'release-check.d/inputs.mjs', 'release-search'])
+      cpSync(`scripts/${name}`, join(cwd, 'scripts', name));
+    write('test/one.ts', "import './harness.js';");
+    write('test/harness.ts', "join(ROOT, 'test/fixtures');");
     write(
       'scripts/release-check',
-      readFileSync('scripts/release-check', 'utf8').replace(/^ALL_STEPS=\([^)]*\)/m, STEPS),
+      readFileSync('scripts/release-check', 'utf8').replace(/^SEARCH_ONLY=\([^)]*\)/m, STEPS),
     );
     write('scripts/setup', '#!/bin/sh\n');
     write('scripts/release', '#!/bin/sh\nmkdir release && touch release/archive && echo >>dist/builds\n');
@@ -51,7 +56,7 @@ describe('scripts/release-check, with two steps in a repository of its own', fun
     assert.deepEqual(check([]), ['two', 0]);
     commit();
     assert.deepEqual(check(['--verify']), [0]);
-    write('source', 'new');
+    write('src/main.ts', 'new');
     commit();
     assert.deepEqual(check(['--verify']), [1]);
   });
@@ -70,10 +75,38 @@ describe('scripts/release-check, with two steps in a repository of its own', fun
     assert.deepEqual([builds(), builds()], [5, 5]);
   });
 
-  it('counts neither a short run nor one during which the source changed', () => {
-    assert.deepEqual(check(['--short', 'one']), ['one', 0]);
-    assert.deepEqual(check([], 'touch source'), ['one', 'two', 0]);
-    rmSync(join(cwd, 'source'));
+  it('repeats only the steps whose own files or functions have changed', () => {
+    const after = (path: string, text: string) => {
+      write(path, text);
+      commit();
+      return check([]);
+    };
+    assert.deepEqual(check([]), ['one', 'two', 0]);
+    assert.deepEqual(after('test/other.ts', 'new'), [0]);
+    assert.deepEqual(after('test/fixtures/pod.yaml', 'new'), ['one', 0]);
+    const script = readFileSync(join(cwd, 'scripts/release-check'), 'utf8');
+    assert.deepEqual(after('scripts/release-check', script.replace('helper() {', 'helper() { true;')), ['one', 0]);
+  });
+
+  it('counts neither a run with options nor one during which the source changed', () => {
+    assert.deepEqual(check(['--suite', 'testing', 'one']), ['one', 0]);
+    assert.deepEqual(check([], 'touch src/main.ts'), ['one', 'two', 0]);
+    rmSync(join(cwd, 'src/main.ts'));
     assert.deepEqual(check([]), ['two', 0]);
+  });
+
+  it('searches with the steps that take a seed, and gives the gate no verdict', () => {
+    assert.deepEqual(check(['--seed', '7'], 'true', 'scripts/release-search'), ['one', 0]);
+    assert.equal(readFileSync(join(cwd, 'dist/seed'), 'utf8'), '7\n');
+    assert.deepEqual(check([]), ['one', 'two', 0]);
+    assert.equal(readFileSync(join(cwd, 'dist/seed'), 'utf8'), '\n');
+  });
+});
+
+describe('scripts/release-check', () => {
+  it('lists every step in its help, which decides what runs', () => {
+    const script = readFileSync('scripts/release-check', 'utf8');
+    const names = (pattern: RegExp) => new Set(script.match(pattern));
+    assert.deepEqual(names(/(?<=^# {3})[a-z][a-z0-9-]*(?= )/gm), names(/(?<=^step_)[\w-]+/gm));
   });
 });

@@ -1,0 +1,35 @@
+/**
+ * Replays the histories that a search once failed on, other than those that the simulation tier replays itself. A seed gives another
+ * history after its generator has changed, so a fix also needs a test of its own. Run by `scripts/release-check seeds`.
+ */
+import assert from 'node:assert/strict';
+import { runDataHistory, runRoleHistory, runWorkerHistory } from '../simulation/data/history.js';
+import { runVolumeHistory } from '../simulation/volume-history.js';
+
+const SUITES = [
+  { name: 'volume history ', run: runVolumeHistory, seeds: [11512, 15138, 17589, 24022, 29339, 32161, 33777] },
+  { name: 'data history ', run: runDataHistory, seeds: [344133, 28470466, 28470789, 31505026, 31505533] },
+  { name: 'data history w', run: runWorkerHistory, seeds: [16075148] },
+  { name: 'data history r', run: runRoleHistory, seeds: [16075085, 28470009, 28470017] },
+];
+
+/** The one problem that each of these histories still has. test/README.md describes them. */
+const KNOWN_ISSUES: Record<string, RegExp> = {
+  'data history w16075148': /^reclaimed: \S+ of persistentvolumeclaims\/blog\/cache-\w+-\w+-data on p1, .*$/,
+  'data history r16075085': /^worker: w0 does not return .*$/,
+};
+
+describe('histories that once failed', function () {
+  this.timeout(600_000);
+  for (const { name, run, seeds } of SUITES) {
+    for (const seed of seeds) {
+      const known = KNOWN_ISSUES[`${name}${seed}`];
+      it(`${name}${seed}${known ? ' has only its known issue' : ''}`, async () => {
+        const { problems } = await run(seed);
+        if (!known) return assert.deepEqual(problems, []);
+        assert.notDeepEqual(problems, [], 'this history passes now: remove it from KNOWN_ISSUES');
+        assert.match(problems.join('\n'), known);
+      });
+    }
+  }
+});
