@@ -2,7 +2,8 @@
  * How pods differ from Docker's containers, apart from what single keys cause. `up` prints this when it deploys a
  * project that is not running, and docs/reference/compose.md lists each difference.
  */
-import { annotatedList, COPIED_VOLUMES } from '../api/skein/docker-annotations.js';
+import { memberOf } from '../api/skein/compose-networks.js';
+import { ALL_PORTS, annotatedList, COPIED_VOLUMES } from '../api/skein/docker-annotations.js';
 import type { Deployment } from '../api/types/apps-v1.js';
 import type { PodTemplateSpec } from '../api/types/core-v1.js';
 import { pathBelow } from './translate/attach.js';
@@ -31,6 +32,9 @@ function mountsOf(service: ServicePlan) {
 
 const losesFiles = (service: ServicePlan) =>
   service.workload.kind !== 'Job' && containersOf(service).some((one) => !one.securityContext?.readOnlyRootFilesystem);
+
+const hasStableName = ({ objects }: ServicePlan) =>
+  objects.some((one) => one.metadata.annotations?.[ALL_PORTS] !== undefined && !memberOf(one)?.isDirect);
 
 /** Only what applies to the project. */
 export function generalDifferences({ services }: Translation): string[] {
@@ -68,6 +72,11 @@ export function generalDifferences({ services }: Translation): string[] {
     ],
     [true, 'containers get no swap; without reservations, they yield first when CPU or memory is short'],
     [true, "containers see KUBERNETES_* variables, and the cluster's search domains with ndots:5"],
+    [
+      services.some(hasStableName),
+      "a service's name has a stable address, not the one that it sends from; if an allow list names the service, " +
+        'or its replicas look for each other, give it x-skein: {addresses: containers}',
+    ],
   ];
   return ['Warning: unlike in Docker,', ...differences.filter(([applies]) => applies).map(([, text]) => `    ${text}`)];
 }

@@ -32,6 +32,8 @@ export interface Member {
   readonly networks: readonly JoinedNetwork[];
   /** Which queries get the address of each replica in place of the Service's: all, or those without a search domain. */
   readonly replicas?: 'all' | 'bare' | undefined;
+  /** Its names have the addresses of all its containers, ready or not, and do not exist while it has none. */
+  readonly isDirect?: boolean | undefined;
 }
 
 /** What the Docker API shows of a service's containers. */

@@ -8,7 +8,12 @@ import { PROJECT_LABEL } from './compose-labels.js';
 export interface Replica {
   readonly address: string;
   readonly isReady: boolean;
+  /** The name of its pod, which is its host name unless the file gives one. */
+  readonly pod?: string | undefined;
+  readonly node?: string | undefined;
 }
+
+export const isOfProject = ({ metadata }: KubeObject): boolean => metadata.labels?.[PROJECT_LABEL] !== undefined;
 
 /** An informer index: the key of the slice's Service, if that belongs to a project. */
 export const composeServiceKeys = ({ metadata: { namespace, labels } }: KubeObject): string[] =>
@@ -18,10 +23,11 @@ export const composeServiceKeys = ({ metadata: { namespace, labels } }: KubeObje
 export function replicasOf(slices: readonly EndpointSlice[]): Replica[] {
   const found = slices
     .flatMap(({ addressType, endpoints }) => (addressType === 'IPv4' ? (endpoints ?? []) : []))
-    .flatMap(({ addresses, conditions, hostname = '' }) => {
+    .flatMap(({ addresses, conditions, hostname = '', targetRef, nodeName }) => {
       const address = parseAddress(addresses?.[0]);
       if (!address || conditions?.terminating) return [];
-      return [{ address, isReady: conditions?.ready !== false, rank: hostname.padStart(63) + address.padStart(15) }];
+      const rank = hostname.padStart(63) + address.padStart(15);
+      return [{ address, isReady: conditions?.ready !== false, pod: targetRef?.name, node: nodeName, rank }];
     });
   return [...new Map(found.map((one) => [one.address, one])).values()].sort((a, b) => compareText(a.rank, b.rank));
 }

@@ -7,6 +7,7 @@ import type { Draft } from './draft.js';
 import { EXPOSURE_ANNOTATION } from './exposure.js';
 import type { Membership } from './membership.js';
 import type { Reach } from './ports.js';
+import { hasDirectNames } from './service-options.js';
 
 /** The variables with which a container configures nginx-proxy. All others may be secrets. */
 const PROXY_VARIABLES = (
@@ -61,6 +62,7 @@ function memberOf(one: Described, { networks }: Membership): Member {
       aliases: draft.host ? [] : [...new Set([...common, ...aliases].map((alias) => alias.toLowerCase()))],
     })),
     replicas: isScaled ? (portsOf(one).length === 0 ? 'all' : 'bare') : undefined,
+    isDirect: hasDirectNames(draft.service) || undefined,
   };
 }
 
@@ -80,7 +82,7 @@ export function describeServices(all: readonly Described[], keepsHosts: boolean)
     });
     const notes = {
       [EXPOSURE_ANNOTATION]: marks.flatMap(([mark, applies]) => (applies && !keepsPods ? [mark] : [])).join(),
-      [MEMBER]: isSeen || isIsolated ? JSON.stringify(memberOf(one, membership)) : '',
+      [MEMBER]: isSeen || isIsolated || hasDirectNames(service) ? JSON.stringify(memberOf(one, membership)) : '',
       [DESCRIPTION]: isSeen ? JSON.stringify(descriptionOf(one)) : '',
     };
     // Some of a service's labels might route to it without the password that the others set.

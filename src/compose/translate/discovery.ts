@@ -10,6 +10,7 @@ import { child, itemsOf, textAt } from '../read/tree.js';
 import { isProxy, isSocketMount, socketMountsOf } from './docker-socket.js';
 import type { Context } from './draft.js';
 import type { Field } from './field.js';
+import { hasRoute } from './service-options.js';
 
 export interface Route {
   readonly host: string;
@@ -201,7 +202,7 @@ export class Discovery {
 
   /** `hasNeighbours`: another project, which may have the proxy, is on one of the service's networks. */
   warnIfUnserved(service: Field, hasNeighbours: boolean): void {
-    if (this.isServed || hasNeighbours || service.has('x-skein')) return;
+    if (this.isServed || hasNeighbours || hasRoute(service)) return;
     if (hasRoutes(service) || service.get('environment').has('VIRTUAL_HOST'))
       service.warn('its host names need a proxy on one of its networks; without one, use x-skein or --routes ingress');
   }
@@ -225,7 +226,7 @@ export class Discovery {
       valuesOf(key, 'volumes', 'target').some((path) => path.includes('htpasswd')),
     );
     const hasNginx = services.some(([, service]) => /nginx-proxy|docker-gen/.test(imageOf(service)));
-    for (const [key, service] of services.filter(([, one]) => !one.get('x-skein').isSet)) {
+    for (const [key, service] of services.filter(([, one]) => !hasRoute(one))) {
       // Other programs, such as Pi-hole, have a variable VIRTUAL_HOST of their own.
       const joined = service
         .get('networks')

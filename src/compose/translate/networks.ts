@@ -5,6 +5,7 @@ import { dns1123Label, dns1123Subdomain } from '../../api/names.js';
 import { quote } from '../problems.js';
 import { present, type Context, type Draft } from './draft.js';
 import type { Field } from './field.js';
+import { hasDirectNames } from './service-options.js';
 
 /** The names that other services give to each service with `links`. */
 export function linkedNames({ root }: Context): Map<string, [string, Field][]> {
@@ -36,7 +37,9 @@ export function addNames(draft: Draft, linked: readonly [string, Field][]): stri
   const names = [...new Set([draft.name, ...named.map(([name]) => name.toLowerCase())])];
   if (names.length > MAX_DNS_ALIASES) throw service.error(`it has more than ${MAX_DNS_ALIASES} names`);
   // Programs bind to their own name, which therefore must lead to the pod and not to its Service.
-  if (!pod.hostNetwork) draft.podAnnotations[DNS_ALIASES] = names.join();
+  // Direct names do so by DNS, where an entry in /etc/hosts would hide the other replicas.
+  const findsReplicas = hasDirectNames(service) && (draft.run.replicas > 1 || draft.run.mode === 'global');
+  if (!pod.hostNetwork && !findsReplicas) draft.podAnnotations[DNS_ALIASES] = names.join();
 
   const hostname = service.get('hostname').text();
   if (hostname !== undefined) {

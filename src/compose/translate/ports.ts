@@ -11,6 +11,7 @@ import type { Draft } from './draft.js';
 import type { Field } from './field.js';
 import type { Membership } from './membership.js';
 import { objectName } from './names.js';
+import { hasRoute } from './service-options.js';
 
 export interface Port {
   readonly port: number;
@@ -190,9 +191,8 @@ export function addPorts(
   const declared = all.map(({ target }) => target);
   for (const item of service.get('expose').items()) if (declared.length <= MAX_PORTS) declared.push(...exposedOf(item));
   if (declared.length > MAX_PORTS) throw service.error(`it has more than ${MAX_PORTS} ports`);
-  const options = service.get('x-skein');
-  const routes = options.isSet
-    ? routesOf(options, declared)
+  const routes = hasRoute(service)
+    ? routesOf(service.get('x-skein'), declared)
     : discoveredRoutes(draft, discovery.routesOf(draft.key), declared);
   const routed = routes.map(({ port }): Port => ({ port, protocol: 'TCP' }));
   const ports = distinct([...routed, ...declared]);
@@ -233,7 +233,7 @@ export function addPorts(
   if (routes.length > 0) addIngress(draft, routes);
   return {
     awaited: ports.filter(({ protocol }) => protocol === 'TCP').map(({ port }) => port),
-    isNamed: options.isSet,
+    isNamed: hasRoute(service),
     declared,
     routed: isIsolated ? distinct(routed) : [],
     open: distinct([...(isIsolated ? [] : routed), ...published.map(({ target }) => target)]),

@@ -1,6 +1,7 @@
 /** `deploy` and `restart`: how many containers a service has, and when they run again. */
 import { quote } from '../problems.js';
 import type { Field } from './field.js';
+import { hasRoute } from './service-options.js';
 
 export interface Run {
   readonly mode: 'replicated' | 'global' | 'replicated-job';
@@ -41,7 +42,7 @@ export function runOf(service: Field, isAwaited: boolean): Run {
   const check = service.get('healthcheck');
   const isChecked = !check.get('disable').flag() && (check.get('test').texts()[0] ?? 'NONE') !== 'NONE';
   const hasPorts = ['ports', 'expose'].some((key) => service.get(key).items().length > 0);
-  const isServer = isChecked || hasPorts || service.get('x-skein').isSet;
+  const isServer = isChecked || hasPorts || hasRoute(service);
   const mustFinish = isAwaited || mode === 'replicated-job';
   const isJob = mustFinish || (when === 'no' && !isServer && mode !== 'global');
   const order = isJob ? undefined : deploy.get('update_config').get('order').choice('start-first', 'stop-first');

@@ -228,7 +228,7 @@ function answerReverse(
 }
 
 /** The address that a reverse name encodes, in the form that objects store it. */
-function addressOfReverse(name: string): string | undefined {
+export function addressOfReverse(name: string): string | undefined {
   if (name.endsWith('.in-addr.arpa')) {
     const parts = name.slice(0, -'.in-addr.arpa'.length).split('.').reverse();
     return parts.length === 4 && parts.every((part) => /^\d{1,3}$/.test(part)) ? parts.join('.') : undefined;
@@ -241,7 +241,7 @@ function addressOfReverse(name: string): string | undefined {
   return new URL(`http://[${long}]`).hostname.slice(1, -1);
 }
 
-function negative(rcode: typeof RCODE.NXDOMAIN | typeof RCODE.NOERROR, options: ZoneOptions): ZoneAnswer {
+export function negative(rcode: typeof RCODE.NXDOMAIN | typeof RCODE.NOERROR, options: ZoneOptions): ZoneAnswer {
   return { rcode, authoritative: true, answers: [], authorities: [soa(options)], additionals: [] };
 }
 

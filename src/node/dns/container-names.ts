@@ -1,19 +1,20 @@
 /**
  * The names that Docker's resolver gives to a container of a Compose project: services without a search domain,
- * `PROJECT-SERVICE-N`, and the members of its shared networks. A name of the client's own project always wins, and
- * other clients get none of them.
+ * `PROJECT-SERVICE-N`, host names, reverse names, and the members of its shared networks (ADR 75). A name of the
+ * client's own project always wins, and other clients get none of them.
  */
 import { keyOf, type KubeObject, type Stored } from '../../api/object.js';
-import { PROJECT_ANNOTATION, PROJECT_LABEL } from '../../api/skein/compose-labels.js';
+import { PROJECT_ANNOTATION, SERVICE_LABEL } from '../../api/skein/compose-labels.js';
 import {
   isNetworkLabel,
   isSameProject,
   memberOf,
   networkLabel,
   sharedNetworks,
+  type JoinedNetwork,
 } from '../../api/skein/compose-networks.js';
-import { composeServiceKeys, replicasOf } from '../../api/skein/compose-replicas.js';
-import { ALL_PORTS, dnsAliasesOf } from '../../api/skein/docker-annotations.js';
+import { composeServiceKeys, isOfProject, replicasOf } from '../../api/skein/compose-replicas.js';
+import { ALL_PORTS, dnsAliasesOf, isDnsAlias } from '../../api/skein/docker-annotations.js';
 import type { Service } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import { groupBy } from '../../base/group-by.js';
@@ -36,33 +37,39 @@ export const MAX_SHARING_A_NAME = 64;
 
 const namesOf = ({ metadata }: Stored<Service>) => [metadata.name, ...dnsAliasesOf(metadata)];
 
+const projectOf = ({ metadata }: Service) => metadata.annotations?.[PROJECT_ANNOTATION] ?? metadata.namespace;
+
 /** `shop-api-#` stands for the names of all replicas. The first alias may be the service's name as written. */
 const patternsOf = (service: Stored<Service>) =>
   namesOf(service)
     .slice(0, 2)
-    .map((name) => `${service.metadata.annotations?.[PROJECT_ANNOTATION] ?? service.metadata.namespace}-${name}-#`);
+    .map((name) => `${projectOf(service)}-${name}-#`);
+
+/** False for the Services of published ports. */
+const hasNames = (service: Service) => isOfProject(service) && service.metadata.annotations?.[ALL_PORTS] === 'true';
 
 export const SERVICE_INDEXES = {
   names: (service: Stored<Service>): string[] =>
-    service.metadata.labels?.[PROJECT_LABEL] !== undefined && service.metadata.annotations?.[ALL_PORTS] === 'true'
-      ? [...namesOf(service), ...patternsOf(service)]
-      : [],
+    hasNames(service) ? [...namesOf(service), ...patternsOf(service)] : [],
 };
+
+const endpointsOf = (slice: EndpointSlice) => (isOfProject(slice) ? (slice.endpoints ?? []) : []);
 
 export const SLICE_INDEXES = {
   service: composeServiceKeys,
-  address: (slice: EndpointSlice): string[] =>
-    composeServiceKeys(slice).length > 0
-      ? (slice.endpoints ?? []).flatMap(({ addresses }) => addresses?.[0] ?? [])
-      : [],
+  address: (slice: EndpointSlice): string[] => endpointsOf(slice).flatMap(({ addresses }) => addresses?.[0] ?? []),
+  pod: (slice: EndpointSlice): string[] => endpointsOf(slice).flatMap(({ targetRef }) => targetRef?.name ?? []),
 };
 
+const servicesWith = (index: 'address' | 'pod', value: string, { services, slices }: NameSources) =>
+  [...new Set(slices.byIndex(index, value).flatMap(composeServiceKeys))].flatMap((key) => services.get('', key) ?? []);
+
+const replicasBehind = (service: Service, { slices }: NameSources) =>
+  replicasOf(slices.byIndex('service', keyOf(service)));
+
 /** A pod of another node asks here while its own agent is down. Its Service then stands in for it. */
-function remoteClient(address: string, { services, slices }: NameSources): KubeObject | undefined {
-  const owners = slices
-    .byIndex('address', address)
-    .flatMap(composeServiceKeys)
-    .flatMap((key) => services.get('', key) ?? []);
+function remoteClient(address: string, sources: NameSources): KubeObject | undefined {
+  const owners = servicesWith('address', address, sources);
   const service = owners.find((one) => memberOf(one)?.networks.length);
   if (!service || !owners.every((one) => isSameProject(one, service))) return undefined;
   const shared = memberOf(service)?.networks.filter(({ isShared }) => isShared) ?? [];
@@ -70,13 +77,62 @@ function remoteClient(address: string, { services, slices }: NameSources): KubeO
   return { metadata: { ...service.metadata, labels: { ...service.metadata.labels, ...labels } } };
 }
 
-function addressesOf(service: Service, number: number | undefined, isBare: boolean, { slices }: NameSources): string[] {
+/** A service that a name may mean. With `number` or `pod`, the name is that of one of its containers. */
+interface Candidate {
+  readonly service: Service;
+  readonly number?: number;
+  readonly pod?: string;
+  /** The network that follows the container's name, as in the answer to a reverse query. */
+  readonly network?: string | undefined;
+}
+
+function candidatesFor(name: string, sources: NameSources): Candidate[] {
+  const find = (key: string) => sources.services.byIndex('names', key);
+  const numbered = [...name.matchAll(/-([1-9]\d{0,3})(?:\.|$)/g)].flatMap(({ 0: { length }, 1: digits, index }) => {
+    const network = name.slice(index + length) || undefined;
+    return find(`${name.slice(0, index)}-#`).map((service) => ({ service, number: Number(digits), network }));
+  });
+  const hosts = servicesWith('pod', name, sources).filter(hasNames);
+  return [
+    ...find(name).map((service) => ({ service })),
+    ...numbered,
+    ...hosts.map((service) => ({ service, pod: name })),
+  ];
+}
+
+interface Asker {
+  readonly client: KubeObject;
+  readonly address: string;
+  /** Whether the query has no search domain. */
+  readonly isBare: boolean;
+}
+
+function addressesOf({ service, number, pod, network }: Candidate, asker: Asker, sources: NameSources): string[] {
   const stable = (service.spec?.clusterIPs ?? []).flatMap((ip) => parseAddress(ip) ?? []);
-  const mode = memberOf(service)?.replicas;
-  const replicas = () => replicasOf(slices.byIndex('service', keyOf(service)));
-  if (number !== undefined) return number === 1 && !mode ? stable : [replicas()[number - 1]?.address ?? []].flat();
-  const ready = mode === 'all' || (mode && isBare) ? replicas().filter(({ isReady }) => isReady) : [];
-  return ready.length > 0 ? ready.map(({ address }) => address) : stable;
+  const { replicas: mode, isDirect } = memberOf(service) ?? {};
+  if (!mode && !isDirect && !pod && !network && (number ?? 1) === 1) return stable;
+  const replicas = replicasBehind(service, sources);
+  const all = replicas.map(({ address }) => address);
+  if (pod) return all.filter((_, index) => replicas[index]?.pod === pod);
+  if (number) return all.slice(number - 1, number);
+  if (!isDirect && mode !== 'all' && !asker.isBare) return stable;
+  // Replicas may have to meet before any is ready, and one may ask before its own address is published.
+  const { client, address } = asker;
+  if (isSameProject(client, service) && client.metadata.labels?.[SERVICE_LABEL] === service.metadata.name)
+    return [...all, address];
+  if (isDirect) return all;
+  const ready = all.filter((_, index) => replicas[index]?.isReady);
+  return [ready, all].find(({ length }) => length > 0) ?? stable;
+}
+
+/** The networks of a service on which the client finds it. In its own project, those that both have come first. */
+function networksFor(client: KubeObject, service: Service, { services, namespaces }: NameSources): JoinedNetwork[] {
+  if (!isSameProject(client, service)) return sharedNetworks(client, service, (one) => namespaces.get('', one));
+  const own = services.get(client.metadata.namespace ?? '', client.metadata.labels?.[SERVICE_LABEL] ?? '');
+  const joined = new Set((own && memberOf(own))?.networks.map(({ name }) => name));
+  return (memberOf(service)?.networks ?? []).toSorted(
+    (a, b) => Number(joined.has(b.name)) - Number(joined.has(a.name)),
+  );
 }
 
 /** Leaves out the namespaces that are on none of the client's networks, without reading their Services' annotations. */
@@ -90,37 +146,53 @@ function withinReach<T extends { service: Service }>(client: KubeObject, all: re
   });
 }
 
-/** Returns no addresses for a query that is left to the zone or the upstream servers. */
-export function containerAddresses(query: string, from: string, domain: string, sources: NameSources): string[] {
+/** Returns undefined for a query that is left to the zone or the upstream servers, and no addresses for NXDOMAIN. */
+export function containerAddresses(
+  query: string,
+  from: string,
+  domain: string,
+  sources: NameSources,
+): string[] | undefined {
   const suffix = `.svc.${domain}`;
   const isBare = !`.${query}`.endsWith(`.${domain}`);
-  if (query.includes('#') || (!isBare && !query.endsWith(suffix))) return [];
+  if (query.includes('#') || (!isBare && !query.endsWith(suffix))) return undefined;
   const labels = (isBare ? query : query.slice(0, -suffix.length)).split('.');
   const namespace = isBare ? undefined : labels.pop();
   const name = labels.join('.');
-  const [digits] = /(?<=-)[1-9]\d{0,3}$/.exec(name) ?? [];
-  const find = (key: string, number?: number) =>
-    sources.services.byIndex('names', key).map((service) => ({ service, number }));
-  const candidates = [...find(name), ...(digits ? find(`${name.slice(0, -digits.length)}#`, Number(digits)) : [])];
-  if (candidates.length === 0) return [];
+  const candidates = candidatesFor(name, sources);
+  if (candidates.length === 0) return undefined;
 
   const client = sources.podAt(from) ?? remoteClient(from, sources);
   const home = client?.metadata.namespace;
-  if (!client || (namespace ?? home) !== home) return [];
-  const own = candidates.filter(({ service }) => isSameProject(client, service));
+  if (!client || (namespace ?? home) !== home) return undefined;
+  const isMet = ({ service, number, pod, network }: Candidate) =>
+    networksFor(client, service, sources).some((one) =>
+      network ? one.name.toLowerCase() === network : Boolean(number ?? pod) || one.aliases.includes(name),
+    );
+  const own = candidates.filter((one) => isSameProject(client, one.service) && (!one.network || isMet(one)));
   // Another project must not take a name that the client's search list would find in the cluster.
   const isTaken = () => [`.${home}${suffix}`, suffix, `.${domain}`, ''].some((end) => sources.isInZone(name + end));
-  const isMet = ({ service, number }: (typeof candidates)[number]) =>
-    sharedNetworks(client, service, (one) => sources.namespaces.get('', one)).some(
-      ({ aliases }) => number !== undefined || aliases.includes(name),
-    );
-  // As in the zone, a Service's own name hides the aliases of others.
-  const named = own.filter(({ service }) => service.metadata.name === name);
-  const found =
-    named.length > 0
-      ? named
-      : own.length > 0 || isTaken()
-        ? own
-        : withinReach(client, candidates, sources).filter(isMet);
-  return [...new Set(found.flatMap(({ service, number }) => addressesOf(service, number, isBare, sources)))];
+  const met = own.length > 0 || isTaken() ? own : withinReach(client, candidates, sources).filter(isMet);
+  // As in the zone, a Service's own name hides the aliases of others. Both hide host names.
+  const ranks = [own.filter(({ service }) => service.metadata.name === name), met.filter(({ pod }) => !pod)];
+  const found = ranks.find(({ length }) => length > 0) ?? met.slice(0, MAX_SHARING_A_NAME);
+  const addresses = new Set(found.flatMap((one) => addressesOf(one, { client, address: from, isBare }, sources)));
+  return addresses.size > 0 || found.some(({ service }) => memberOf(service)?.isDirect) ? [...addresses] : undefined;
+}
+
+/** The reverse name of a container that the client meets, `PROJECT-SERVICE-N.NETWORK`. It resolves to that address. */
+export function containerName(address: string, from: string, sources: NameSources): string | undefined {
+  const owners = servicesWith('address', address, sources).filter(hasNames).slice(0, MAX_SHARING_A_NAME);
+  const client = owners.length > 0 ? (sources.podAt(from) ?? remoteClient(from, sources)) : undefined;
+  if (!client) return undefined;
+  for (const service of owners) {
+    const [network] = networksFor(client, service, sources);
+    // A service that only shares the network of another has no alias.
+    const key = network?.aliases[0];
+    if (!network || !key) continue;
+    const number = replicasBehind(service, sources).findIndex((one) => one.address === address) + 1;
+    const name = `${projectOf(service)}-${key}-${number}.${network.name}`.toLowerCase();
+    return number > 0 && isDnsAlias(name) ? name : undefined;
+  }
+  return undefined;
 }

@@ -16,8 +16,22 @@ import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Client } from '../../client/client.js';
 import { Informer } from '../../client/informer.js';
 import { decode, encode, type Answer } from 'dns-packet';
-import { answer, answerRewritten, positive, type ZoneAnswer, type ZoneOptions } from './answer.js';
-import { containerAddresses, SERVICE_INDEXES, SLICE_INDEXES, type NameSources } from './container-names.js';
+import {
+  addressOfReverse,
+  answer,
+  answerRewritten,
+  negative,
+  positive,
+  type ZoneAnswer,
+  type ZoneOptions,
+} from './answer.js';
+import {
+  containerAddresses,
+  containerName,
+  SERVICE_INDEXES,
+  SLICE_INDEXES,
+  type NameSources,
+} from './container-names.js';
 import { Forwarder, type Address } from './forwarder.js';
 import { Listener, type Asker } from './listener.js';
 import { decodeQuery, encodeError, encodeReply, RCODE, type Query, type Question, type Reply } from './message.js';
@@ -185,7 +199,8 @@ export class DnsServer implements Service {
   }
 
   private async answerQuery(query: Query, message: Buffer, transport: 'udp' | 'tcp', from: Asker) {
-    const reply = this.answerContainer(query, from.ip) ?? this.answerHere(query.question);
+    const reply =
+      this.answerContainer(query, from.ip) ?? this.answerHere(query.question) ?? this.nameContainer(query, from.ip);
     if (!reply) return { source: 'upstream', reply: await this.forward(query, message, transport, from) };
     if (!this.services.hasSynced || !this.slices.hasSynced) {
       return { source: 'cluster', reply: encodeError(query, RCODE.SERVFAIL) };
@@ -198,7 +213,16 @@ export class DnsServer implements Service {
   private answerContainer({ question }: Query, from: string): ZoneAnswer | undefined {
     if (question.type !== 'A' && question.type !== 'AAAA') return undefined;
     const addresses = containerAddresses(question.name.toLowerCase(), from, this.zoneOptions.clusterDomain, this.names);
-    return addresses.length > 0 ? positive(question, { addresses }, this.zoneOptions) : undefined;
+    if (addresses?.length === 0) return negative(RCODE.NXDOMAIN, this.zoneOptions);
+    return addresses && positive(question, { addresses }, this.zoneOptions);
+  }
+
+  private nameContainer({ question: { name, type } }: Query, from: string): ZoneAnswer | undefined {
+    const address = type === 'PTR' ? addressOfReverse(name.toLowerCase()) : undefined;
+    const data = address && containerName(address, from, this.names);
+    if (!data) return undefined;
+    const answers: Answer[] = [{ name, type: 'PTR', ttl: this.zoneOptions.ttl, data }];
+    return { rcode: RCODE.NOERROR, authoritative: true, answers, authorities: [], additionals: [] };
   }
 
   private answerHere(question: Question): ZoneAnswer | undefined {

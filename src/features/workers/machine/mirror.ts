@@ -1,5 +1,6 @@
 /** A worker's copy of the objects that its feed has sent. It has no history: a watch begins at the present. */
 import type { KubeObject } from '../../../api/object.js';
+import { isOfProject } from '../../../api/skein/compose-replicas.js';
 import type { Endpoint, EndpointSlice } from '../../../api/types/discovery-v1.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { changedEndpoints } from '../../../api/workers/endpoint-changes.js';
@@ -152,9 +153,9 @@ export class Mirror {
     this.sums[bucket] = combine(without(this.sums[bucket] ?? 0, removed), added);
   }
 
-  /** The target is half of an endpoint's memory, and only read for this node's pods. */
+  /** The target is half of an endpoint's memory, and only read for this node's pods and those of Compose projects. */
   private shrink(slice: EndpointSlice): void {
-    if (!slice.endpoints) return;
+    if (!slice.endpoints || isOfProject(slice)) return;
     slice.endpoints = slice.endpoints.map((endpoint) => {
       if (endpoint.nodeName === this.nodeName) return endpoint;
       const { targetRef, ...rest } = endpoint;

@@ -7,6 +7,7 @@ import { selectorSize } from '../../../api/selectors/size.js';
 import { ADDRESS_HOLDERS } from '../../../api/skein/address-holders.js';
 import { IPV6_NAME, IPV6_NAMESPACE } from '../../../api/skein/cluster-ipv6.js';
 import { DESCRIPTION } from '../../../api/skein/compose-networks.js';
+import { isOfProject } from '../../../api/skein/compose-replicas.js';
 import { FENCED, FENCING_NAMESPACE } from '../../../api/federation/fencing.js';
 import type { KubeObject } from '../../../api/object.js';
 import { isShuttingDown } from '../../../api/skein/maintenance.js';
@@ -110,8 +111,12 @@ function reduceService(object: KubeObject): object {
 
 function reduceSlice(object: KubeObject): object {
   const { endpoints, metadata, ...slice } = object as EndpointSlice;
+  // The pods of a Compose project are resolved by their names.
+  const keepsNames = isOfProject(object);
   const reduced = (endpoints ?? []).map(({ targetRef, ...endpoint }) =>
-    targetRef?.uid ? { ...endpoint, targetRef: { uid: targetRef.uid } } : endpoint,
+    targetRef?.uid
+      ? { ...endpoint, targetRef: { uid: targetRef.uid, ...(keepsNames && { name: targetRef.name }) } }
+      : endpoint,
   );
   const annotations = filtered(metadata.annotations, (key) => key !== LAST_APPLIED);
   return { ...slice, metadata: { ...named(object), annotations }, endpoints: reduced };

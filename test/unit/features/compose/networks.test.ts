@@ -82,8 +82,8 @@ describe('the shared networks of Compose projects', () => {
         podAt: () => pod,
         isInZone: (one) => one === 'db.edge.svc.local',
       })
-        .map((ip) => informer.list().find(({ spec }) => spec.clusterIP === ip).metadata.name)
-        .join();
+        ?.map((ip) => informer.list().find(({ spec }) => spec.clusterIP === ip).metadata.name)
+        .join() ?? '';
     const shared = ['web_app', 'web_app.edge.svc.local', 'wiki-web_app-1', 'example.org'];
     const proxy = ask(podOf('edge', 'proxy'));
     assert.deepEqual(
