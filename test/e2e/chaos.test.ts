@@ -16,7 +16,7 @@ describe('a cluster of three under faults, one after the other', function () {
   const chaos = new ChaosRun({
     seed: SEED,
     hosts: 3,
-    // Each kind once, on a slow machine too. `scripts/release-check chaos` goes on for ten minutes.
+    // Each kind once, on a slow machine too. `scripts/release-search chaos` goes on for ten minutes.
     forMs: Infinity,
     maxFaults: FAULT_KINDS.length,
     lastsMs: { least: 2_000, most: 3_000 },

@@ -3,6 +3,7 @@
  * so `false`, `undefined`, `null`, `0` and `''` all mean "not yet". A probe that only asserts must return `true`.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { PATIENCE } from './patience.js';
 
 const POLL_MS = 50;
 
@@ -21,7 +22,7 @@ export interface Polling {
   readonly describe?: () => string;
 }
 
-/** Resolves with the first truthy value of `probe` and the time that took. Rejects after `timeoutMs`. */
+/** Resolves with the first truthy value of `probe` and the time that took. Rejects after `timeoutMs`, times {@link PATIENCE}. */
 export async function eventually<T>(
   what: string,
   timeoutMs: number,
@@ -39,7 +40,7 @@ export async function eventually<T>(
       if (polling.failOnError) throw error;
       cause = error;
     }
-    if (performance.now() - start > timeoutMs) {
+    if (performance.now() - start > timeoutMs * PATIENCE) {
       const why = cause instanceof Error ? `: ${cause.message}` : '';
       const state = polling.describe ? `\n${polling.describe()}` : '';
       throw new Error(`${what}: not within ${timeoutMs} ms${why}${state}`, { cause });

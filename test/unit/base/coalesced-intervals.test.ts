@@ -23,12 +23,13 @@ describe('intervals that share their wake-ups', () => {
     await systemClock.sleep(13);
     ends.push(join('rarely', 120));
     await systemClock.sleep(13);
+    const headStart = calls.often;
     ends.push(join('likewise', 40));
     while (calls.rarely < 4) await systemClock.sleep(5);
     const periods = (systemClock.monotonicMs() - began) / 40;
     for (const end of ends) end();
     assert.ok(wakes <= calls.often + 1, `${wakes} wake-ups for ${JSON.stringify(calls)}`);
-    assert.ok(Math.abs(calls.often - calls.likewise) <= 1, JSON.stringify(calls));
+    assert.ok(Math.abs(calls.often - headStart - calls.likewise) <= 1, JSON.stringify(calls));
     // A busy machine leaves some out.
     assert.ok(calls.often <= periods + 1, `${calls.often} calls in ${periods} periods`);
     const before = { ...calls };
@@ -41,14 +42,18 @@ describe('intervals that share their wake-ups', () => {
     const everyMs = 100;
     const besideMs: number[] = [];
     await systemClock.sleep((150 - (Date.now() % everyMs)) % everyMs);
+    const beganMs = systemClock.monotonicMs();
+    let firstAfterMs: number | undefined;
     const end = pulse.join(everyMs, () => {
+      firstAfterMs ??= systemClock.monotonicMs() - beganMs;
       const afterMs = Date.now() % everyMs;
       besideMs.push(Math.min(afterMs, everyMs - afterMs));
     });
     // Half a period away at first. A busy machine calls some of them late, but not all.
     while (besideMs.slice(8).filter((ms) => ms <= 5).length < 3) await systemClock.sleep(20);
     end();
-    assert.ok((besideMs[0] ?? 0) > 10, besideMs.join(' '));
+    // The first call is not brought forward to a round time, which is half a period earlier.
+    assert.ok((firstAfterMs ?? 0) > 0.6 * everyMs, `first called after ${firstAfterMs} ms`);
   });
 
   it('go on when one of them throws', async () => {

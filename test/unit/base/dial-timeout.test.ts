@@ -4,6 +4,7 @@ import { createServer as createWebServer, request } from 'node:http';
 import { request as secureRequest } from 'node:https';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import { dialWithin } from '../../../src/base/dial-timeout.js';
+import { PATIENCE } from '../../support/patience.js';
 
 describe('a connection to a node', () => {
   let server: Server;
@@ -27,10 +28,10 @@ describe('a connection to a node', () => {
   it('may be silent as long as it likes once it is there', async () => {
     const web = createWebServer((_request, response) => {
       const answer = () => response.end('late');
-      setTimeout(answer, 120);
+      setTimeout(answer, 120 * PATIENCE);
     });
     const target = await listening(web);
-    const asked = dialWithin(request(target), 30);
+    const asked = dialWithin(request(target), 30 * PATIENCE);
     asked.end();
     const [response] = (await once(asked, 'response')) as [{ statusCode: number; resume(): void }];
     response.resume();

@@ -10,16 +10,17 @@ export const FUZZ_SEED = Number(process.env['SKEIN_PROPERTY_SEED'] ?? process.en
 /** How many times the cases of CI every fuzzer tries: `scripts/soak --fuzz N`. */
 export const FUZZ_SCALE = Number(process.env['SKEIN_FUZZ_SCALE'] ?? 1);
 const RUNS = Number(process.env['FUZZ_RUNS'] ?? Math.ceil(400 * FUZZ_SCALE));
-/** What one input may take at most, in milliseconds: a hang, not slowness, on a busy machine. */
+/** The CPU time after which one input counts as a hang, in milliseconds. */
 const PATIENCE_MS = 5_000;
 
 /** Runs a property over generated inputs and over all that once failed. */
 export function fuzz<T>(arbitrary: fc.Arbitrary<T>, property: (input: T) => void, examples: readonly T[] = []): void {
   fc.assert(
     fc.property(arbitrary, (input) => {
-      const beganMs = performance.now();
+      const before = process.cpuUsage();
       property(input);
-      const tookMs = performance.now() - beganMs;
+      const { user, system } = process.cpuUsage(before);
+      const tookMs = (user + system) / 1_000;
       assert.ok(tookMs < PATIENCE_MS, `took ${tookMs.toFixed(0)} ms`);
     }),
     { seed: FUZZ_SEED, numRuns: RUNS, examples: examples.map((example): [T] => [example]) },

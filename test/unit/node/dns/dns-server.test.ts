@@ -15,6 +15,7 @@ import { DnsServer } from '../../../../src/node/dns/dns-server.js';
 import { FrameReader, framed } from '../../../../src/node/dns/tcp-frame.js';
 import { MemoryClient } from '../../../simulator/memory-client.js';
 import { eventually } from '../../../support/eventually.js';
+import { PATIENCE } from '../../../support/patience.js';
 
 const deps = { clock: systemClock, log: silentLogger, metrics: noMetrics, random: seededRandom(7) };
 
@@ -110,7 +111,7 @@ describe('the DNS server', () => {
 
   async function udp(message: Buffer): Promise<Buffer> {
     const socket = clientSocket();
-    const answered = once(socket, 'message', { signal: AbortSignal.timeout(5_000) });
+    const answered = once(socket, 'message', { signal: AbortSignal.timeout(5_000 * PATIENCE) });
     socket.send(message, port(), '127.0.0.1');
     const [reply] = (await answered) as [Buffer];
     return reply;
@@ -367,13 +368,13 @@ describe('the DNS server', () => {
     for (let i = 0; i < 5_000; i++) socket.send(random.bytes(1 + random.int(80)), port(), '127.0.0.1');
     // As resolvers do: a question that got lost in the flood is asked again.
     const asker = clientSocket();
-    const answered = once(asker, 'message', { signal: AbortSignal.timeout(5_000) });
+    const answered = once(asker, 'message', { signal: AbortSignal.timeout(5_000 * PATIENCE) });
     let asked = 0;
     for (let done = false; !done; await systemClock.sleep(20)) {
       asker.send(question('web.shop.svc.cluster.local', 'A'), port(), '127.0.0.1');
       done = (await Promise.race([answered, systemClock.sleep(80)])) !== undefined;
       asked += 1;
-      assert.ok(asked < 40, 'no answer after the flood');
+      assert.ok(asked < 40 * PATIENCE, 'no answer after the flood');
     }
     // And from then on each question at once.
     for (let i = 0; i < 20; i++) assert.equal((await ask('web.shop.svc.cluster.local', 'A')).rcode, 'NOERROR');

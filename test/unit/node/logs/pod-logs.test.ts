@@ -283,8 +283,7 @@ describe('logs for collectors', () => {
         lines.push(`${source} ${text}`);
       return lines;
     };
-    const deadline = systemClock.monotonicMs() + 5_000;
-    while ((await read(0)).length < 4 && systemClock.monotonicMs() < deadline) await systemClock.sleep(20);
+    await eventually('four lines', 5_000, async () => (await read(0)).length >= 4);
     assert.deepEqual(await read(0), ['default/a1/c 1', 'default/a2/c 2', 'default/a1/c 3+', 'default/a2/c 4']);
     assert.deepEqual(await read(BEGIN + 2_000), ['default/a1/c 3+', 'default/a2/c 4']);
   });

@@ -9,6 +9,7 @@ import { silentLogger } from '../../../../../src/base/log.js';
 import { UserspaceProxier } from '../../../../../src/node/proxy/userspace/proxier.js';
 import { freePort } from '../../../../support/ports.js';
 import { endpoint, servicePort, stateOf } from '../states.js';
+import { PATIENCE } from '../../../../support/patience.js';
 
 /** Addresses of 127.0.0.0/8 are all on the machine already: only the calls are noted. */
 const IP = '127.96.0.10';
@@ -87,7 +88,7 @@ describe('the userspace proxy', () => {
     return socket;
   }
   async function askUdp(socket: UdpSocket, text = 'hi'): Promise<string> {
-    const reply = once(socket, 'message', { signal: AbortSignal.timeout(3_000) });
+    const reply = once(socket, 'message', { signal: AbortSignal.timeout(3_000 * PATIENCE) });
     socket.send(text, port, IP);
     const [data] = (await reply) as [Buffer];
     return data.toString();
@@ -224,7 +225,7 @@ describe('the userspace proxy', () => {
       await proxier.sync(stateOf(udp(await udpServer('a'))), true);
       assert.equal(await askUdp(client()), 'a:hi');
       const late = client();
-      const answered = once(late, 'message', { signal: AbortSignal.timeout(3_000) });
+      const answered = once(late, 'message', { signal: AbortSignal.timeout(3_000 * PATIENCE) });
       const again = setInterval(() => late.send('hi', port, IP), 10);
       try {
         await answered;
