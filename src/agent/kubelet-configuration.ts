@@ -26,7 +26,7 @@ export const kubeletConfiguration = (config: AgentConfig, clusterDns: readonly s
 
 /** The API server's `/metrics` exports the other metrics, because all components share one process. */
 export const isKubeletMetric = (name: string): boolean =>
-  /^(?:kubelet|storage|process|nodejs|rest_client|skein_dns|skein_memory|skein_volume)_/.test(name);
+  /^(?:kubelet|storage|process|nodejs|rest_client|skein_dns|skein_memory|skein_sleep|skein_volume)_/.test(name);
 
 /** This kubelet uses one certificate as both server and client. */
 export function certificateLife({ tls }: Pick<Certificates, 'tls'>, clock: Clock): string {

@@ -12,6 +12,7 @@ import { createNodeCompose } from '../features/compose/node-feature.js';
 import { createNodeFederation } from '../features/federation/node-feature.js';
 import { createNodeShutdown } from '../features/shutdown/node-feature.js';
 import { createNodeReboots } from '../features/reboots/node-feature.js';
+import { createNodeSleep } from '../features/sleep/node-feature.js';
 import { launchedCommand } from '../platform/host/launcher.js';
 import { ServiceGroup, type Service, subscription } from '../base/lifecycle.js';
 import { NODES } from '../api/resource.js';
@@ -35,17 +36,18 @@ import { measuredRuntime } from '../node/runtime/measured-runtime.js';
 import { createNodeVolumes } from '../node/volumes/node-volumes.js';
 import { EventEmitter } from 'node:events';
 import type { NodeSettings } from './node-settings.js';
-import { createNodeNetworking } from './node-networking.js';
+import { createNodeNetworking, type NodeNetworking } from './node-networking.js';
 import { createRuntime } from './runtime.js';
 import { createKubeletServer } from './kubelet-server.js';
 import { createPodManagement } from './pod-management.js';
 import { withExecGate } from '../node/runtime/overriding.js';
 
 /** The features that run on every node. They are listed here, so that no kind of node can be wired without them. */
-const nodeFeatures = ({ config, serviceCidr }: NodeSettings, network: NodeNetwork | undefined) => [
+const nodeFeatures = ({ config, serviceCidr }: NodeSettings, { network, ruleEvents }: NodeNetworking) => [
   createNodeCompose(network, dnsIp(serviceCidr)),
   createNodeFederation,
   createNodeReboots(config),
+  createNodeSleep(ruleEvents),
 ];
 
 /** A worker knows nothing of the peers. */
@@ -84,7 +86,7 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
   );
   // The features are inside the wait for policies, so that a permit to start is checked last.
   const inputs = { ...deps, runtime: withExecGate(engine, volumes.freezes), claims: volumes.claims };
-  const features = createNodeFeatures(nodeFeatures(settings, network), inputs, { nodeName, dataDir: config.dataDir });
+  const features = createNodeFeatures(nodeFeatures(settings, networking), inputs, { ...config, nodeName });
   const runtime = policies ? guarded(features.runtime, policies) : features.runtime;
   const findPod = (namespace: string, name: string): Pod | undefined => kubelet.find(namespace, name)?.pod;
   const { service: logs, handlers: logHandlers } = createPodLogs({ ...deps, runtime }, config, nodeName, findPod);

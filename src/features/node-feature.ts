@@ -15,7 +15,7 @@ export interface KubeletInputs {
 }
 
 export interface NodeParts {
-  readonly kubelet: Pick<Kubelet, 'running' | 'findByUid'>;
+  readonly kubelet: Pick<Kubelet, 'running' | 'findByUid' | 'sleep'>;
   readonly images: ImageManager;
   readonly volumes: NodeVolumes;
 }

@@ -8,6 +8,7 @@ import { endText, endRemedy } from './exit-code.js';
 import { problem, subjectOf, timeOf, type Diagnosis, type Problem } from './problem.js';
 import { whyUnschedulable, type Claims } from './scheduling.js';
 import { someOf } from './text.js';
+import { SLEEPING } from '../skein/sleep.js';
 
 /** How long a pod may take to start and become ready before it needs attention. */
 const PATIENCE_MS = 30_000;
@@ -167,6 +168,7 @@ function restarts(
 ): Diagnosis | undefined {
   const end = state?.terminated ?? lastState?.terminated;
   const endedMs = timeOf(end?.finishedAt) ?? 0;
+  if (end?.reason === SLEEPING) return undefined;
   if (!end || restartCount < MANY_RESTARTS || nowMs - endedMs > LATELY_MS || container?.restartPolicy === 'Always')
     return undefined;
   return {

@@ -1,8 +1,9 @@
-/** Rules of the annotations that Kubernetes itself reads on a pod. */
+/** Rules of the annotations that Kubernetes or skein itself reads on a pod. */
 import type { DeepReadonly } from '../object.js';
 import type { PodSpec } from '../types/core-v1.js';
 import { APPARMOR_ANNOTATION, appArmorProfileOf } from '../strategy/apparmor.js';
 import type { FieldErrors } from './field-errors.js';
+import { parseSleepAfter, SLEEP_AFTER, SLEEP_AFTER_RULE } from '../skein/sleep.js';
 
 type Annotations = Readonly<Record<string, string>> | undefined;
 
@@ -36,6 +37,7 @@ export function validatePodAnnotations(
     if (key === MIRROR && !spec?.nodeName) {
       errors.invalid(field, value, 'must set spec.nodeName if mirror pod annotation is set');
     } else if (key === DELETION_COST && !isInt32(value)) errors.invalid(field, value, 'must be a 32bit integer');
+    else if (key === SLEEP_AFTER && !parseSleepAfter(value)) errors.invalid(field, value, SLEEP_AFTER_RULE);
     else if (key === TOLERATIONS && value !== '' && !isJsonList(value)) errors.invalid(at, key, 'must be a JSON list');
     else if ((key === SECCOMP_POD || key.startsWith(SECCOMP_CONTAINER)) && !isSeccompProfile(value)) {
       errors.invalid(`${at}.${key}`, value, 'must be a valid seccomp profile');

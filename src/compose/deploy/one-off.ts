@@ -17,6 +17,7 @@ import { isNetworkLabel } from '../../api/skein/compose-networks.js';
 import type { KubeObject, Stored } from '../../api/object.js';
 import type { Container, Pod, PodSpec, Volume, VolumeMount } from '../../api/types/core-v1.js';
 import type { NetworkPolicy, NetworkPolicyPeer } from '../../api/types/networking-v1.js';
+import { SLEEP_AFTER } from '../../api/skein/sleep.js';
 import type { Project } from '../read/project.js';
 import { commandWords, shortPorts } from '../read/short-forms.js';
 import { child, withEntries, withFields, without, type Tree } from '../read/tree.js';
@@ -144,7 +145,7 @@ export function oneOffPod(service: ServicePlan, wish: OneOffWish, pods: readonly
   const { workload } = service;
   const { metadata, spec = { containers: [] } } = templateOf(workload) ?? {};
   // The service's names must lead to its replicas, not to this pod.
-  const dropped = [DNS_ALIASES, RESTART, MAX_RESTARTS, AWAITED_PORTS, VERSION_ANNOTATION];
+  const dropped = [DNS_ALIASES, RESTART, MAX_RESTARTS, AWAITED_PORTS, SLEEP_AFTER, VERSION_ANNOTATION];
   const annotations = Object.entries(metadata?.annotations ?? {}).filter(
     ([key]) => !dropped.some((one) => key === one || key.startsWith(`${one}.`)),
   );

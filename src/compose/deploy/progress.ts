@@ -7,6 +7,7 @@ import type { KubeObject, Stored } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
 import { moveOf } from '../../api/skein/rebalancing.js';
 import type { Pod } from '../../api/types/core-v1.js';
+import { isUp, lastExitOf } from '../../api/skein/sleep.js';
 import { VERSION_ANNOTATION } from '../translate/names.js';
 import type { ServicePlan } from '../translate/translate.js';
 import { hasFailed, serviceOf, templateOf } from './changes.js';
@@ -50,8 +51,8 @@ export function isStopped(pod: Pod): boolean {
   const isLast = status.restartCount >= (maxRestartsOf(pod.metadata, status.name) ?? Infinity);
   return isLast || status.state.terminated.exitCode === 0;
 }
-const exitOf = (pod: Pod) => statusOf(pod)?.state?.terminated ?? statusOf(pod)?.lastState?.terminated;
-const hasStarted = (pod: Pod) => statusOf(pod)?.state?.running !== undefined || exitOf(pod) !== undefined;
+const exitOf = (pod: Pod) => lastExitOf(statusOf(pod));
+const hasStarted = (pod: Pod) => isUp(statusOf(pod)) || exitOf(pod) !== undefined;
 
 /** Why a machine refused a pod, or ended it. */
 export function rejectionText({ spec, status }: Pod): string {

@@ -34,6 +34,7 @@ import { MAX_PROJECT_BYTES } from './project-files.js';
 import { runOf } from './run.js';
 import { checkGuest, joinGuests, podDependencies } from './shared-pod.js';
 import { workloadOf } from './workload.js';
+import { addSleep } from './sleep.js';
 
 const MAX_SERVICES = 200;
 const MAX_ERRORS = 20;
@@ -179,6 +180,7 @@ function draftAll(context: Context, dependencies: Dependencies, builds: readonly
     const reach = addPorts(draft, aliases, discovery, membership);
     for (const add of [addProgram, addEnvironment, addPrivileges, addProcessSettings, addResources, addConstraints])
       add(draft);
+    addSleep(draft);
     addMounts(draft, directories, drafts);
     const unhealthySeconds = addProbes(draft, reach, isAwaited('service_healthy'));
     if (host) checkGuest(draft, host);

@@ -29,6 +29,8 @@ export interface Section {
 
 export interface Services {
   endpointsOf(target: Target): readonly Endpoint[];
+  /** Whether a connection may have to wait for a pod to wake. */
+  maySleep?(target: Target): boolean;
   /** One address for the whole Service. */
   addressOf(target: Target): Endpoint | undefined;
 }
@@ -38,6 +40,8 @@ const MAX_BYTES_PER_OBJECT = 2 * 1024 * 1024;
 export const digest = (value: unknown): string =>
   createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 20);
 
+/** With its three retries, HAProxy outlasts the longest wake. A route's own timeout comes later, and overrides this. */
+const AWAIT_WAKE = conf`timeout connect 20s`;
 const TLS = conf` ssl verify none sni req.hdr(host)`;
 const PROTOCOLS = { http: EMPTY, h2c: conf` proto h2`, https: TLS, h2: conf`${TLS} alpn h2` } as const;
 
@@ -102,7 +106,8 @@ export class Backends {
 
   private section(owner: string, id: Fragment, build: () => SectionParts): Fragment {
     if (this.sections.has(id.text)) return id;
-    const { head, rules, targets, serverOptions = EMPTY } = build();
+    const { head, rules: own, targets, serverOptions = EMPTY } = build();
+    const rules = targets?.some((target) => this.services.maySleep?.(target)) ? [AWAIT_WAKE, ...own] : own;
     const endpoints = targets && weighted(targets, (target) => this.services.endpointsOf(target));
     const slots = endpoints ? slotsOf(endpoints, this.running.get(id.text)?.slots) : [];
     const servers = slots.map(({ endpoint, weight }, i) => {

@@ -26,6 +26,7 @@ import {
 } from '../../api/resource.js';
 import type { ConfigMap, Service } from '../../api/types/core-v1.js';
 import type { Gateway } from '../../api/types/gateway-v1.js';
+import { MAY_SLEEP } from '../../api/skein/sleep.js';
 import type { Client } from '../../client/client.js';
 import { Informer } from '../../client/informer.js';
 import type { IsQuarantined, ObjectSteps } from '../../client/shared-work.js';
@@ -189,6 +190,12 @@ export class RoutingSources implements Running {
     if (!found || service?.spec?.type === 'ExternalName') return [];
     const slices = reachableSlices(this.caches.slices, this.deps.hosts).byIndex(BY_SERVICE, key);
     return usableEndpoints(found, slices, this.options.nodeName).flatMap((one) => endpointAt(one.ip, one.port) ?? []);
+  }
+
+  maySleep({ service }: Target): boolean {
+    return this.caches.slices
+      .byIndex(BY_SERVICE, service)
+      .some(({ metadata }) => metadata.labels?.[MAY_SLEEP] === 'true');
   }
 
   /** The Service's cluster IP, or its first pod if it has none. */

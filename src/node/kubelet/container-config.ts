@@ -93,6 +93,7 @@ export async function containerConfig(context: ConfigContext): Promise<Container
       [NOTE.resources]: JSON.stringify(grantedTo(pod, spec)),
       ...(staysStopped(pod, spec.name) ? { [NOTE.boot]: context.bootId ?? '' } : {}),
       ...(start.retries ? { [NOTE.retries]: String(start.retries) } : {}),
+      ...(start.wakes ? { [NOTE.wakes]: String(start.wakes) } : {}),
       ...(start.round ? { [NOTE.round]: String(start.round) } : {}),
       ...(mountedImages.length > 0 ? { [IMAGE_VOLUMES_NOTE]: mountedImages.join(' ') } : {}),
       ...(spec.lifecycle?.preStop ? { [NOTE.preStop]: JSON.stringify(spec.lifecycle.preStop) } : {}),
@@ -102,9 +103,13 @@ export async function containerConfig(context: ConfigContext): Promise<Container
 
 const nonEmpty = (words: readonly string[] | undefined) => (words && words.length > 0 ? words : undefined);
 
-/** The file that the container writes its termination message to, one for each attempt. */
+/** The file that the container writes its termination message to, one for each restart. */
 async function messageFile({ pod, start, files }: ConfigContext): Promise<{ mount: Mount }> {
-  const file = join('containers', pathSegment('container name', start.spec.name), String(start.attempt));
+  const file = join(
+    'containers',
+    pathSegment('container name', start.spec.name),
+    String(start.attempt - (start.wakes ?? 0)),
+  );
   const hostPath = await files.write(pod.metadata.uid, file, '', 0o666);
   const containerPath = start.spec.terminationMessagePath ?? '/dev/termination-log';
   return { mount: { hostPath, containerPath, readOnly: false, relabel: true, propagation: 'private' } };

@@ -18,6 +18,7 @@ export interface KillerDeps {
   readonly log: Logger;
   readonly event: (pod: Pod, type: EventType, reason: string, message: string, container?: string) => void;
   readonly again: (uid: string) => void;
+  readonly probeSource?: (uid: string) => string | undefined;
   /** Without a drain, containers are asked to stop immediately. */
   readonly endpointDrain?: Pick<EndpointDrain, 'of'>;
 }
@@ -74,6 +75,7 @@ export class ContainerKiller {
         spec: spec ?? { name: container.name },
         containerId: container.id,
         podIp: state.pod.status?.podIP ?? '',
+        source: this.deps.probeSource?.(state.uid),
         timeoutMs: graceSeconds * 1000,
       });
       if (failure !== undefined) {

@@ -25,6 +25,8 @@ export const NOTE = {
   boot: 'skein.dev/boot-id',
   /** How often such a container was restarted after a failure in that boot; absent for never. */
   retries: 'skein.dev/retries',
+  /** How many runs up to this one began with a wake from sleep; absent for none. */
+  wakes: 'skein.dev/wakes',
 } as const;
 
 /** What a running container may not change under it: in practice its image, the one mutable field. */

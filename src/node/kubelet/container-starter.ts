@@ -10,6 +10,7 @@ import { errorText, type Logger } from '../../base/log.js';
 import { IMAGE_INSPECTED, imageReportText, INSPECT_IMAGE } from '../../api/skein/image-settings.js';
 import { SECRETS } from '../../api/resource.js';
 import type { EphemeralContainer, Pod, Secret } from '../../api/types/core-v1.js';
+import { maySleep } from '../../api/skein/sleep.js';
 import type { Client } from '../../client/client.js';
 import type { EventType } from '../../client/event-recorder.js';
 import type { ImageManager, PullPolicy } from '../images/image-manager.js';
@@ -45,6 +46,7 @@ import { podIps } from './status.js';
 import type { SyncSlots } from './sync-slots.js';
 import { VolumeError } from '../volumes/volume-error.js';
 import type { PodState } from './pod-state.js';
+import { runToResume, type LastRun } from './sleep-record.js';
 
 /** What a pod needs to know about the machine and the cluster. */
 export interface NodeContext {
@@ -78,6 +80,7 @@ export interface StarterDeps {
   readonly node: NodeContext;
   readonly slots: Pick<SyncSlots, 'waitFor'>;
   readonly again: (uid: string) => void;
+  readonly probeSource?: (uid: string) => string | undefined;
 }
 
 type Start = Extract<Action, { type: 'start' }>;
@@ -139,7 +142,8 @@ export class ContainerStarter {
     try {
       const handler = await handlerOf(this.deps.client, pod);
       const userNamespace = pod.spec?.hostUsers === false;
-      const lone = handler === undefined && !userNamespace && isLone(pod);
+      // A sleeping pod keeps its network device: the kernel drops held packets when a device on their way goes.
+      const lone = handler === undefined && !userNamespace && isLone(pod) && !maySleep(pod);
       const isGrouped =
         node.groupsPods === true && podContainers(pod).length > 1 && !lone && runtime.features().podLimits;
       const limits = needsPodCgroup(pod) || isGrouped ? podCgroupLimits(pod) : undefined;
@@ -180,8 +184,10 @@ export class ContainerStarter {
 
   async start(state: PodState, start: Start): Promise<void> {
     const { spec } = start;
-    const image = await this.image(state, spec, spec.image ?? '', spec.imagePullPolicy);
-    const imageVolumes = image && (await this.imageVolumes(state, spec));
+    const run = runToResume(state.sleep, state.observed, spec);
+    const image =
+      (run && (await this.imageOf(run))) ?? (await this.image(state, spec, spec.image ?? '', spec.imagePullPolicy));
+    const imageVolumes = image && (await this.imageVolumes(state, spec, run));
     if (!image || !imageVolumes || state.ending.signal.aborted) return;
     if (state.pod.metadata.annotations?.[INSPECT_IMAGE] === 'true') {
       const report = imageReportText({
@@ -266,13 +272,25 @@ export class ContainerStarter {
     return { nodeName, hostIps, allocatable, podIps: podIps({ pod, observed, hostIps }) };
   }
 
+  /** A wake is no update, wherever the tag points now. Undefined if the image has been removed from this node. */
+  private async imageOf({ imageId, publicImageId: shown }: LastRun): Promise<Image | undefined> {
+    const image = await this.deps.runtime.imageStatus(imageId);
+    return image && { ...image, digests: shown.includes('@') ? [shown] : [] };
+  }
+
   /** The images that the container mounts, by the names of their volumes; undefined when one is not to be had now. */
-  private async imageVolumes(state: PodState, spec: Start['spec']): Promise<Map<string, Image> | undefined> {
+  private async imageVolumes(
+    state: PodState,
+    spec: Start['spec'],
+    run: LastRun | undefined,
+  ): Promise<Map<string, Image> | undefined> {
     const images = new Map<string, Image>();
     const mounted = new Set(spec.volumeMounts?.map(({ name }) => name));
     for (const { name, image: source } of state.pod.spec?.volumes ?? []) {
       if (!source || !mounted.has(name)) continue;
-      const image = await this.image(state, spec, source.reference ?? '', source.pullPolicy);
+      const id = run?.volumeImageIds.split(' ')[images.size];
+      const kept = id ? await this.deps.runtime.imageStatus(id) : undefined;
+      const image = kept ?? (await this.image(state, spec, source.reference ?? '', source.pullPolicy));
       if (!image) return undefined;
       images.set(name, image);
     }
@@ -386,6 +404,7 @@ export class ContainerStarter {
       spec,
       containerId: id,
       podIp: newestSandbox(state.observed)?.ips[0] ?? this.deps.node.hostIps[0] ?? '',
+      source: this.deps.probeSource?.(state.uid),
       timeoutMs: undefined,
     });
     const failure = await this.deps.slots.waitFor(unlessEnded(hook, state.ending.signal));

@@ -119,6 +119,8 @@ export interface HookContext {
   readonly spec: ContainerSpec;
   readonly containerId: string;
   readonly podIp: string;
+  /** The local address of connections to the pod. */
+  readonly source?: string | undefined;
   /** Milliseconds; absent for as long as it takes. */
   readonly timeoutMs: number | undefined;
 }
@@ -140,7 +142,7 @@ export async function runHook(handler: LifecycleHandler, context: HookContext): 
         : `command '${shown}' exited with ${exitCode}: ${output}`;
     }
     if (handler.httpGet) {
-      const target = httpTarget(handler.httpGet, spec, pod, podIp);
+      const target = httpTarget(handler.httpGet, spec, pod, podIp, context.source);
       if (!target) return `unknown port ${handler.httpGet.port}`;
       // An answer is enough, whatever its status: so it is upstream.
       const answer = await getHttp(target, 'kube-lifecycle', timeoutMs ?? HTTP_HOOK_TIMEOUT_MS, clock);

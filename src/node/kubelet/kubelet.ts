@@ -48,6 +48,7 @@ import { learn } from './status-writer.js';
 import type { PodState } from './pod-state.js';
 import { SyncSlots } from './sync-slots.js';
 import type { KeepData } from './leaving-data.js';
+import { PodSleep } from './pod-sleep.js';
 
 export interface KubeletDeps {
   readonly client: Client;
@@ -111,6 +112,7 @@ const QUEUE_WORKERS = 128;
 
 export class Kubelet implements Service {
   readonly name = 'kubelet';
+  readonly sleep: PodSleep;
   private readonly pods: Informer<Pod>;
   private readonly events: EventRecorder;
   private readonly queue: WorkQueue;
@@ -144,8 +146,10 @@ export class Kubelet implements Service {
     const again = (uid: string) => this.queue.add(uid);
     const event = (pod: Pod, type: EventType, reason: string, message: string, container?: string) =>
       this.event(pod, type, reason, message, container);
+    const probeSource = (uid: string) => this.sleep.supervisor?.probeSource(uid);
     this.prober = new Prober({
       clock,
+      probeSource,
       exec: (id, command, timeoutMs) =>
         execAnswer(runCommand(runtime, clock, id, command, timeoutMs, { sinceBegun: true }), command),
       event: (pod, container, type, reason, message) => event(pod, type, reason, message, container),
@@ -162,6 +166,7 @@ export class Kubelet implements Service {
     };
     const onDisk = () => new PodVolumes(sources, { root: options.root, tmpfs: options.tmpfs ?? false });
     this.volumes = deps.files?.(sources) ?? onDisk();
+    this.sleep = new PodSleep({ clock, log, again, volumes: this.volumes, stateOf: (uid) => this.states.get(uid) });
     this.admitter = new PodAdmitter({ ...deps, context: options.context, event, states: () => this.states.values() });
     const resizer = new Resizer({
       runtime,
@@ -183,6 +188,8 @@ export class Kubelet implements Service {
         images: deps.images,
         prober: this.prober,
         resizer,
+        sleep: this.sleep,
+        probeSource,
         volumes: this.volumes,
         objects,
         devices: deps.devices,
@@ -254,6 +261,10 @@ export class Kubelet implements Service {
 
   findByUid(uid: string): Readonly<Pick<PodState, 'pod' | 'observed'>> | undefined {
     return this.states.get(uid);
+  }
+
+  keepAwake(uid: string, cause: string): Promise<Cancel> | undefined {
+    return this.sleep.supervisor?.keepAwake(uid, cause);
   }
 
   /** The pod that has this address now. */
@@ -402,6 +413,7 @@ export class Kubelet implements Service {
     if (!state) return;
     const isDue = state.pod.metadata.deletionTimestamp !== undefined && !this.released.has(state);
     if (!state.removed && !isDue) return;
+    this.sleep.supervisor?.synced(state);
     const { namespace, name, deletionGracePeriodSeconds = 30 } = state.pod.metadata;
     const pod = orphan(uid, namespace, name, deletionGracePeriodSeconds);
     const { gone } = await this.worker.sync({ ...state, pod, known: pod, removed: true });
@@ -443,6 +455,7 @@ export class Kubelet implements Service {
     await this.admitter.admitOnce(state);
     await this.refreshVolumes(state);
     const { requeueAfterMs, gone } = await this.worker.sync(state);
+    this.sleep.supervisor?.synced(state);
     if (gone) {
       this.forget(uid);
       return;

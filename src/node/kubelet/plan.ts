@@ -8,10 +8,12 @@
  * | finished (phase or verdict)  | stop         | kill what still runs, then give its volumes back                  |
  * | suspended                    | stop         | kill, then release its claims; start nothing                      |
  * | wished, no ready sandbox     | recreate    | kill what belongs to the old one                                  |
+ * | asleep                       | keep         | kill; start nothing until all have stopped and the pod is woken   |
  * | wished, sandbox ready        | keep         | init in order, then sidecars gate by started, then app containers |
  */
 import type { Stored } from '../../api/object.js';
 import type { Container as ContainerSpec, Pod } from '../../api/types/core-v1.js';
+import { SLEEPING } from '../../api/skein/sleep.js';
 import type { Container, Sandbox } from '../runtime/runtime.js';
 import { isOutdated, NOTE, restartTime, type BackoffRule } from './container-notes.js';
 import { endOrder } from './end-order.js';
@@ -27,6 +29,7 @@ import {
   type PodContainer,
 } from './pod-model.js';
 import { hasFinished, isSuperseded, restartsAfter, retriesOf } from './restart-rules.js';
+import { nextWakes, stillStopping, type Sleep } from './sleep-record.js';
 
 /** What probes say of a container, by its runtime id. */
 export interface ProbeResults {
@@ -99,6 +102,7 @@ export interface PlanInput {
   readonly round: number;
   readonly verdict: Verdict | undefined;
   readonly suspension?: Suspension | undefined;
+  readonly sleep?: Sleep | undefined;
   /** Whether the pod's volumes have been released. */
   readonly freed: boolean;
   readonly backoff: BackoffRule;
@@ -118,6 +122,8 @@ export type Action =
       readonly round?: number;
       /** Restarts after a failure so far, where their number may be limited. */
       readonly retries?: number;
+      /** Wakes from sleep so far, this start included. */
+      readonly wakes?: number;
     }
   | {
       readonly type: 'kill';
@@ -158,6 +164,11 @@ export function planPod(input: PlanInput): Plan {
   if (input.suspension) return planSuspension(input, input.suspension);
   const sandbox = newestSandbox(observed);
   if (!sandbox || sandbox.state !== 'ready') return planSandbox(input, sandbox);
+  const stopping = stillStopping(input.sleep, observed);
+  if (stopping.length > 0 || input.sleep?.phase === 'asleep') {
+    const kills = killAll(pod, stopping, graceOf(pod)).filter(({ container }) => !input.killing.has(container.id));
+    return { actions: [...kills, ...sleepRemovals(observed)], wakeAtMs: undefined, finished: false };
+  }
   return new RunningPlan(input, sandbox).make();
 }
 
@@ -265,6 +276,13 @@ function removals(observed: Observed): Action[] {
   return actions;
 }
 
+/** Earlier runs are removed now, so that a wake does not have to remove them. */
+function sleepRemovals(observed: Observed): Action[] {
+  return observed.containers
+    .filter(({ id, name, state }) => state === 'exited' && instancesOf(observed, name)[0]?.id !== id)
+    .map(({ id }) => ({ type: 'remove-container', id }));
+}
+
 /** The pod is wished and its sandbox is ready. */
 class RunningPlan {
   private readonly actions: Action[] = [];
@@ -351,6 +369,7 @@ class RunningPlan {
       return undefined;
     }
     if (kind === 'app' && hasFinished(newest) && !isOutdated(newest, spec)) return undefined;
+    if (newest.reason === SLEEPING) return this.start(container, newest.attempt + 1, 0);
     const restart = restartTime(newest, spec, this.input.backoff, nowMs);
     if (restart.atMs > nowMs && newest.sandboxId === this.sandbox.id) {
       this.actions.push({ type: 'note-backoff', name: spec.name });
@@ -381,6 +400,7 @@ class RunningPlan {
     if (failure && holdsBack(failure, this.input.nowMs)) return this.wake(failure.retryAtMs);
     const [newest] = instancesOf(this.input.observed, spec.name);
     const retries = newest && retriesOf(newest);
+    const wakes = nextWakes(this.input.observed, spec.name);
     this.actions.push({
       type: 'start',
       spec,
@@ -390,6 +410,7 @@ class RunningPlan {
       sandboxId: this.sandbox.id,
       round: this.input.round,
       ...(retries ? { retries } : {}),
+      ...(wakes ? { wakes } : {}),
     });
     return undefined;
   }

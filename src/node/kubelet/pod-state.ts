@@ -8,6 +8,7 @@ import type { Failure } from './plan.js';
 import type { Suspension, Verdict } from './plan.js';
 import type { Observed } from './pod-model.js';
 import type { Refusal } from './resize-plan.js';
+import type { Sleep } from './sleep-record.js';
 
 export interface ResizeState {
   /** What an earlier life of the agent left has been read. */
@@ -55,6 +56,8 @@ export interface PodState {
   suspension: Suspension | undefined;
   /** The ids of the containers that a shutdown has stopped; undefined until the pod's file has been read. */
   interrupted: readonly string[] | undefined;
+  /** The pod's current or last sleep. */
+  sleep?: Sleep | undefined;
   /** The pod is suspended, none of its containers runs, and its claims are released. */
   isAtRest: boolean;
   /** Whether the pod has ended and its volumes have been released. */

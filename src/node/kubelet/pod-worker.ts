@@ -9,6 +9,7 @@ import type { Stored } from '../../api/object.js';
 import { isConflict, isNotFound } from '../../api/errors.js';
 import { PODS } from '../../api/resource.js';
 import type { Pod, PodStatus } from '../../api/types/core-v1.js';
+import { SLEEPING } from '../../api/skein/sleep.js';
 import { servesFeature, type Client } from '../../client/client.js';
 import type { EventType } from '../../client/event-recorder.js';
 import type { Prober } from '../probes/prober.js';
@@ -22,13 +23,23 @@ import type { EndpointDrain } from './endpoint-drain.js';
 import { Interruptions } from './interruptions.js';
 import { keepLeavingData, keepsData, type KeepData } from './leaving-data.js';
 import { planPod, type Action, type ProbeResults } from './plan.js';
-import { identityOf, isTerminalPhase, podContainers, podText, statusOf, type Observed } from './pod-model.js';
+import {
+  identityOf,
+  isTerminalPhase,
+  newestSandbox,
+  podContainers,
+  podText,
+  statusOf,
+  type Observed,
+} from './pod-model.js';
 import type { Resizer } from './resizer.js';
 import { withDetails } from './resource-status.js';
 import { findRestarts, withFinish } from './restart-rules.js';
 import { isOwnCondition, podIps, podStatus } from './status.js';
 import { StatusWriter } from './status-writer.js';
 import type { PodState } from './pod-state.js';
+import type { PodSleep } from './pod-sleep.js';
+import { isDormant, stoppedBy } from './sleep-record.js';
 
 export interface PodWorkerDeps extends StarterDeps {
   readonly runtime: Runtime;
@@ -37,6 +48,7 @@ export interface PodWorkerDeps extends StarterDeps {
   readonly log: Logger;
   readonly prober: Prober;
   readonly resizer: Resizer;
+  readonly sleep: PodSleep;
   readonly volumes: PodFiles;
   readonly event: (pod: Pod, type: EventType, reason: string, message: string, container?: string) => void;
   readonly endpointDrain?: Pick<EndpointDrain, 'of'>;
@@ -85,11 +97,13 @@ export class PodWorker {
   }
 
   async sync(state: PodState): Promise<SyncResult> {
+    await this.deps.sleep.adopt(state);
     state.observed = await this.observe(state);
     await this.deps.resizer.adopt(state);
     await this.interruptions.adopt(state);
     for (;;) {
       const { sandboxes } = state.observed;
+      await this.deps.sleep.save(state);
       const result = await this.step(state);
       // Goes on where a new sandbox is all that has changed: asking the runtime again would only take time.
       if (state.observed.sandboxes === sandboxes) return result;
@@ -108,9 +122,12 @@ export class PodWorker {
     const { pod, resize, suspension } = state;
     const resizes = resizer.plan(state);
     const isInterrupting = this.interruptions.note(state);
-    const restarts = findRestarts(pod, state.observed, new Set([...resize.restarting, ...(state.interrupted ?? [])]));
+    const stopped = new Set([...resize.restarting, ...(state.interrupted ?? []), ...stoppedBy(state.sleep)]);
+    const restarts = findRestarts(pod, state.observed, stopped);
     const { observed, round } = restarts;
-    this.watchProbes(state, observed, ending || state.verdict !== undefined || suspension !== undefined);
+    const isStopping = ending || state.verdict !== undefined || suspension !== undefined;
+    this.watchProbes(state, observed, isStopping);
+    const wakeLeftMs = this.deps.sleep.settle(state, this.deps.prober);
     const plan = planPod({
       ...state,
       observed,
@@ -132,6 +149,7 @@ export class PodWorker {
         hostIps: node.hostIps,
         runtimeName: runtime.name,
         finished: plan.finished,
+        isDormant: isDormant(state.sleep) && !isStopping && newestSandbox(observed)?.state === 'ready',
       });
       const details = {
         pod,
@@ -161,7 +179,7 @@ export class PodWorker {
     if (plan.actions.some(({ type }) => !REPEATED.includes(type))) this.deps.again(state.uid);
     const none = observed.containers.length + observed.sandboxes.length === 0;
     return {
-      requeueAfterMs: this.wakeAfter(state, plan.wakeAtMs),
+      requeueAfterMs: this.wakeAfter(state, plan.wakeAtMs, wakeLeftMs && clock.nowMs() + wakeLeftMs),
       gone: state.removed && none && plan.finished,
     };
   }
@@ -186,6 +204,7 @@ export class PodWorker {
     const read: Container[] = [];
     for (const container of containers) {
       if (container.state !== 'exited') read.push(container);
+      else if (stoppedBy(podState.sleep).includes(container.id)) read.push({ ...container, reason: SLEEPING });
       else {
         const isExcused = await this.isExcused(pod, container);
         const hasNoBackoff = isExcused || endedBefore.includes(container.id);
@@ -254,8 +273,8 @@ export class PodWorker {
     this.deps.event(pod, 'Normal', 'DeadlineExceeded', message);
   }
 
-  private wakeAfter({ pod, verdict, resize }: PodState, wakeAtMs: number | undefined): number | undefined {
-    const times = [wakeAtMs, resize.error?.retryAtMs].filter((time) => time !== undefined);
+  private wakeAfter({ pod, verdict, resize }: PodState, ...dueAtMs: (number | undefined)[]): number | undefined {
+    const times = [...dueAtMs, resize.error?.retryAtMs].filter((time) => time !== undefined);
     const { activeDeadlineSeconds } = pod.spec ?? {};
     const since = pod.status?.startTime;
     if (activeDeadlineSeconds !== undefined && since !== undefined && !verdict) {
@@ -264,8 +283,10 @@ export class PodWorker {
     return times.length === 0 ? undefined : Math.max(0, Math.min(...times) - this.deps.clock.nowMs());
   }
 
-  private watchProbes({ pod, uid, condemned, removed }: PodState, observed: Observed, ending: boolean): void {
-    const running = observed.containers.filter(({ state }) => state === 'running');
+  private watchProbes({ pod, uid, condemned, removed, sleep }: PodState, observed: Observed, ending: boolean): void {
+    const running = observed.containers.filter(
+      ({ id, state }) => state === 'running' && !stoppedBy(sleep).includes(id),
+    );
     if (removed || running.length === 0) {
       this.deps.prober.forget(uid);
       return;
@@ -282,7 +303,9 @@ export class PodWorker {
           id: container.id,
           startedAtMs: container.startedAtMs,
           spec,
-          before: same ? { started: before.started === true, ready: before.ready } : undefined,
+          // The status calls a waking container ready whatever its probes say.
+          before: same && !isDormant(sleep) ? { started: before.started === true, ready: before.ready } : undefined,
+          isAwaited: isDormant(sleep),
         },
       ];
     });
@@ -340,6 +363,9 @@ export class PodWorker {
   private async runSandbox(state: PodState, attempt: number): Promise<void> {
     const sandbox = await this.starter.runSandbox(state, attempt);
     if (sandbox) state.observed = { ...state.observed, sandboxes: [sandbox] };
+    const { sleep, slots } = this.deps;
+    // The next status publishes the address as ready.
+    if (sandbox && sleep.supervisor && isDormant(state.sleep)) await slots.waitFor(sleep.supervisor.readdressed(state));
   }
 
   private async release(state: PodState): Promise<void> {

@@ -13,6 +13,7 @@ import type {
   PodCondition,
   PodStatus,
 } from '../../api/types/core-v1.js';
+import { isSleeping, SLEEPING } from '../../api/skein/sleep.js';
 import { withDefaultTag } from '../images/reference.js';
 import type { Container } from '../runtime/runtime.js';
 import { NOTE, restartTime, type BackoffRule } from './container-notes.js';
@@ -30,6 +31,7 @@ import {
 } from './pod-model.js';
 import { PASSING_CONDITIONS } from './resource-status.js';
 import { hasFinished, isSuperseded, restartsAfter } from './restart-rules.js';
+import { wakesOf } from './sleep-record.js';
 
 export interface StatusInput {
   readonly pod: Stored<Pod>;
@@ -45,6 +47,8 @@ export interface StatusInput {
   readonly runtimeName: string;
   /** Nothing runs and nothing will: the pod is at its end. */
   readonly finished: boolean;
+  /** The pod is asleep or waking. Connections wait for it, so it counts as ready. */
+  readonly isDormant?: boolean;
 }
 
 export function podStatus(input: StatusInput): PodStatus {
@@ -138,7 +142,7 @@ function containerStatus(input: StatusInput, { spec, kind }: PodContainer, initi
   const ready =
     kind === 'init'
       ? newest?.state === 'exited' && newest.exitCode === 0 && state.terminated !== undefined
-      : running && started && probes.ready(newest.id);
+      : (input.isDormant === true && kind !== 'ephemeral') || (running && started && probes.ready(newest.id));
   const id = newest ? `${runtimeName}://${newest.id}` : before?.containerID;
   const lastState = last ? { terminated: terminated(input, last) } : (before?.lastState ?? {});
   return {
@@ -146,7 +150,7 @@ function containerStatus(input: StatusInput, { spec, kind }: PodContainer, initi
     state,
     lastState,
     ready,
-    restartCount: Math.max(newest?.attempt ?? 0, newest ? 0 : (before?.restartCount ?? 0)),
+    restartCount: newest ? newest.attempt - wakesOf(newest) : (before?.restartCount ?? 0),
     image: newest ? withDefaultTag(newest.image) : (spec.image ?? ''),
     imageID: newest?.annotations[NOTE.imageId] ?? newest?.imageId ?? before?.imageID ?? '',
     ...(id === undefined ? {} : { containerID: id }),
@@ -174,6 +178,7 @@ function stateOf(
   // A container that could not be run is in its back-off from then on, like one that ended.
   const superseded = failure?.reason === 'RunContainerError' && restart !== undefined && restart.atMs > nowMs;
   if (failure && !superseded) return waiting(failure.reason, failure.message);
+  if (newest?.reason === SLEEPING) return waiting(SLEEPING, 'the next connection starts the container');
   if (newest && restart) {
     const { atMs, waitMs } = restart;
     if (atMs > nowMs) return waiting('CrashLoopBackOff', backoffText(pod, spec.name, waitMs));
@@ -341,7 +346,7 @@ function initializedTruth(
   sidecars: ReadonlySet<string>,
   apps: readonly ContainerStatus[],
 ): Truth {
-  const begun = apps.some((app) => app.state?.running ?? app.state?.terminated);
+  const begun = apps.some((app) => app.state?.running ?? app.state?.terminated ?? isSleeping(app));
   if (begun) return phase === 'Succeeded' ? ['True', 'PodCompleted'] : ['True'];
   const missing = init.filter((status) => (sidecars.has(status.name) ? status.started !== true : !status.ready));
   if (missing.length === 0) return phase === 'Succeeded' ? ['True', 'PodCompleted'] : ['True'];

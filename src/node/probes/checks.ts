@@ -27,9 +27,18 @@ export function portOf(container: Container, port: string | number): number | un
   return named ?? (/^\d+$/.test(port) ? Number(port) : undefined);
 }
 
-export function checkTcp(host: string, port: number, timeoutMs: number, clock: Clock): Promise<ProbeAnswer> {
+/** The option that gives a connection its local address. */
+export const from = (source: string | undefined): object => (source === undefined ? {} : { localAddress: source });
+
+export function checkTcp(
+  host: string,
+  port: number,
+  timeoutMs: number,
+  clock: Clock,
+  source?: string,
+): Promise<ProbeAnswer> {
   return new Promise((resolve) => {
-    const socket = connect({ host, port });
+    const socket = connect({ host, port, ...from(source) });
     const end = (answer: ProbeAnswer) => {
       cancel();
       socket.destroy();
@@ -60,9 +69,10 @@ export function checkGrpc(
   service: string,
   timeoutMs: number,
   clock: Clock,
+  source?: string,
 ): Promise<ProbeAnswer> {
   return new Promise((resolve) => {
-    const session = connectHttp2(`http://${host.includes(':') ? `[${host}]` : host}:${port}`);
+    const session = connectHttp2(`http://${host.includes(':') ? `[${host}]` : host}:${port}`, from(source));
     const end = (answer: ProbeAnswer) => {
       cancel();
       session.destroy();

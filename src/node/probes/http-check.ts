@@ -6,7 +6,7 @@ import { request as httpRequest, type ClientRequest, type IncomingMessage } from
 import { request as httpsRequest } from 'node:https';
 import type { Clock } from '../../base/clock.js';
 import type { Container, HTTPGetAction, Pod } from '../../api/types/core-v1.js';
-import { dialText, failure, portOf, success, type ProbeAnswer } from './checks.js';
+import { dialText, failure, from, portOf, success, type ProbeAnswer } from './checks.js';
 
 /** Bytes of a body that are read and shown. */
 const MAX_BODY = 10 * 1024;
@@ -17,6 +17,8 @@ export interface HttpTarget {
   readonly port: number;
   readonly path: string;
   readonly secure: boolean;
+  /** The local address of the connection. */
+  readonly source?: string;
   readonly headers: readonly (readonly [string, string])[];
 }
 
@@ -25,6 +27,7 @@ export function httpTarget(
   container: Container,
   pod: Pod,
   podIp: string,
+  source?: string,
 ): HttpTarget | undefined {
   const port = portOf(container, action.port);
   if (port === undefined) return undefined;
@@ -33,6 +36,7 @@ export function httpTarget(
     host: action.host || podIp || loop,
     port,
     path: action.path?.startsWith('/') ? action.path : `/${action.path ?? ''}`,
+    ...(source && !action.host ? { source } : {}),
     secure: action.scheme === 'HTTPS',
     headers: (action.httpHeaders ?? []).map(({ name, value }) => [name, value] as const),
   };
@@ -65,7 +69,7 @@ export function getHttp(target: HttpTarget, program: string, timeoutMs: number, 
     };
     const fail = (why: string) => end({ error: `Get "${text}": ${why}` });
     const go = (url: URL, headers: Readonly<Record<string, string>>, redirects: number) => {
-      request = get(url, headers, (response) => {
+      request = get(url, headers, target.source, (response) => {
         const status = response.statusCode ?? 0;
         const next = status >= 300 && status < 400 ? nextUrl(url, response.headers.location) : undefined;
         const follow = next?.hostname === url.hostname;
@@ -91,8 +95,13 @@ export function getHttp(target: HttpTarget, program: string, timeoutMs: number, 
 const bare = ({ hostname }: URL) => hostname.replace(/^\[|\]$/g, '');
 const portOfUrl = ({ port, protocol }: URL) => Number(port || (protocol === 'https:' ? 443 : 80));
 
-function get(url: URL, headers: Readonly<Record<string, string>>, answered: (response: IncomingMessage) => void) {
-  const options = { host: bare(url), port: portOfUrl(url), path: url.pathname + url.search, headers, agent: false };
+function get(
+  url: URL,
+  headers: Readonly<Record<string, string>>,
+  source: string | undefined,
+  answered: (response: IncomingMessage) => void,
+) {
+  const options = { host: bare(url), port: portOfUrl(url), path: url.pathname + url.search, headers, ...from(source) };
   return url.protocol === 'https:'
     ? httpsRequest({ ...options, agent: false, rejectUnauthorized: false }, answered)
     : httpRequest({ ...options, agent: false }, answered);

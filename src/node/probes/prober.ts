@@ -16,6 +16,7 @@ import {
 } from '../../api/skein/docker-annotations.js';
 import { isPort } from '../../base/ip-address.js';
 import type { Container as ContainerSpec, Pod, Probe } from '../../api/types/core-v1.js';
+import { WAKE_TIMEOUT_MS } from '../../api/skein/sleep.js';
 import { checkGrpc, checkTcp, failure, portOf, type ProbeAnswer } from './checks.js';
 import { checkHttp, httpTarget } from './http-check.js';
 
@@ -27,6 +28,8 @@ export interface ProbedContainer {
   readonly spec: ContainerSpec;
   /** What was reported of this very container before this process started. */
   readonly before: { readonly started: boolean; readonly ready: boolean } | undefined;
+  /** Connections wait for this container, which wakes from sleep. */
+  readonly isAwaited?: boolean;
 }
 
 export interface ProberDeps {
@@ -36,6 +39,8 @@ export interface ProberDeps {
   readonly event: (pod: Pod, container: string, type: 'Warning', reason: string, message: string) => void;
   /** Whether the node has frozen containers of the pod. Its probes then keep their results. */
   readonly isFrozen?: (pod: Pod) => Promise<boolean>;
+  /** The local address of connections to a pod; by default the kernel chooses it. */
+  readonly probeSource?: (uid: string) => string | undefined;
   /** A result of this pod changed. */
   readonly onChange: (podUid: string) => void;
 }
@@ -66,8 +71,11 @@ interface Entry {
   started: boolean;
   ready: boolean;
   failed: Verdict | undefined;
+  /** {@link Prober.poll} runs its startup and readiness probes. */
+  isPolled: boolean;
 }
 
+const POLL = { minMs: 20, maxMs: 500 };
 const UNKNOWN_ATTEMPTS = 3;
 const SKIPPED: ProbeAnswer = { outcome: 'unknown', output: '' };
 const RESULTS: Readonly<Record<string, string>> = { success: 'successful', failure: 'failed' };
@@ -146,6 +154,7 @@ export class Prober {
       started: startupProbe === undefined || before?.started === true,
       ready: readinessProbe === undefined || before?.ready === true,
       failed: undefined,
+      isPolled: container.isAwaited === true,
     };
     this.entries.set(container.id, entry);
     const { uid } = pod.metadata;
@@ -155,12 +164,32 @@ export class Prober {
     if (startupProbe && !entry.started) this.work(entry, 'startup', startupProbe);
     if (livenessProbe) this.work(entry, 'liveness', livenessProbe);
     if (readinessProbe) this.work(entry, 'readiness', readinessProbe);
+    if (entry.isPolled) void this.poll(entry);
     return entry;
+  }
+
+  /**
+   * Finds out as early as possible that a waking container is ready, whatever the delays and periods of its probes.
+   * Failures are expected meanwhile, so they are neither counted nor reported.
+   */
+  private async poll(entry: Entry): Promise<void> {
+    const { clock } = this.deps;
+    const { id, spec } = entry.container;
+    const beganMs = clock.monotonicMs();
+    for (let waitedMs = 0; waitedMs < WAKE_TIMEOUT_MS; waitedMs = clock.monotonicMs() - beganMs) {
+      const kind = entry.started ? 'readiness' : 'startup';
+      const probe = spec[`${kind}Probe`];
+      if (!probe || this.ready(id) || this.entries.get(id) !== entry) break;
+      const { outcome } = await this.askAs(entry, kind, probe).catch(() => SKIPPED);
+      if (outcome === 'success') this.settle(entry, kind, probe, true);
+      else await clock.sleep(Math.min(Math.max(POLL.minMs, waitedMs / 10), POLL.maxMs));
+    }
+    entry.isPolled = false;
   }
 
   private work(entry: Entry, kind: ProbeKind, probe: Probe): void {
     const worker = new ProbeWorker(this.deps.clock, probe, entry.container.startedAtMs, {
-      due: () => kind === 'startup' || entry.started,
+      due: () => (kind === 'startup' || entry.started) && (kind === 'liveness' || !entry.isPolled),
       check: () => this.check(entry, kind, probe),
       result: (passed) => this.settle(entry, kind, probe, passed),
     });
@@ -188,7 +217,7 @@ export class Prober {
     if (await this.deps.isFrozen?.(entry.pod)) return SKIPPED;
     let answer: ProbeAnswer = failure('');
     for (let attempt = 0; attempt < UNKNOWN_ATTEMPTS; attempt++) {
-      answer = await (kind === 'startup' && probe.tcpSocket ? this.askPorts(entry, probe) : this.ask(entry, probe));
+      answer = await this.askAs(entry, kind, probe);
       if (answer.outcome !== 'unknown') break;
     }
     if (answer.outcome !== 'success' && (await this.deps.isFrozen?.(entry.pod))) return SKIPPED;
@@ -205,6 +234,10 @@ export class Prober {
     if (answer.outcome !== 'success') {
       tell('Unhealthy', `${probe} ${answer.outcome === 'unknown' ? 'errored' : 'failed'}: ${answer.output}`);
     } else if (answer.warning !== undefined) tell('ProbeWarning', `${probe} warning: ${answer.warning}`);
+  }
+
+  private askAs(entry: Entry, kind: ProbeKind, probe: Probe): Promise<ProbeAnswer> {
+    return kind === 'startup' && probe.tcpSocket ? this.askPorts(entry, probe) : this.ask(entry, probe);
   }
 
   /** Docker publishes ports that nothing listens on, so a pod may name several and need not open any. */
@@ -225,17 +258,18 @@ export class Prober {
     const timeoutMs = (probe.timeoutSeconds ?? 1) * 1000;
     const { exec, httpGet, tcpSocket, grpc } = probe;
     if (exec) return this.deps.exec(container.id, exec.command ?? [], timeoutMs);
+    const source = this.deps.probeSource?.(pod.metadata.uid);
     if (httpGet) {
-      const target = httpTarget(httpGet, container.spec, pod, podIp);
+      const target = httpTarget(httpGet, container.spec, pod, podIp, source);
       return target ? checkHttp(target, timeoutMs, clock) : unknownPort(httpGet.port);
     }
     if (tcpSocket) {
       const port = portOf(container.spec, tcpSocket.port);
       return port === undefined
         ? unknownPort(tcpSocket.port)
-        : checkTcp(tcpSocket.host || podIp, port, timeoutMs, clock);
+        : checkTcp(tcpSocket.host || podIp, port, timeoutMs, clock, tcpSocket.host ? undefined : source);
     }
-    if (grpc) return checkGrpc(podIp, grpc.port, grpc.service ?? '', timeoutMs, clock);
+    if (grpc) return checkGrpc(podIp, grpc.port, grpc.service ?? '', timeoutMs, clock, source);
     return { outcome: 'unknown', output: `missing probe handler for ${pod.metadata.name}:${container.spec.name}` };
   }
 

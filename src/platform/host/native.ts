@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
 export type NativeProgram =
-  'pause' | 'start' | 'log-writer' | 'relay' | 'mounter' | 'cni' | 'unpacker' | 'extents' | 'guard';
+  'pause' | 'start' | 'log-writer' | 'relay' | 'mounter' | 'cni' | 'unpacker' | 'extents' | 'holder' | 'guard';
 
 /** In the bundle the folder is beside the code; in a checkout it is beside `src/` and `dist/`. */
 const FOLDERS = ['../../native/', '../../../native/'].map((path) => new URL(path, import.meta.url));

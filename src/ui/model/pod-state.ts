@@ -1,6 +1,7 @@
 /** A pod's status, as `kubectl get pods` words it. */
 import type { Tone } from '../../api/summaries/workload-state.js';
 import type { ContainerStatus, Pod } from '../../api/types/core-v1.js';
+import { isSleeping, SLEEPING } from '../../api/skein/sleep.js';
 
 export type { Tone };
 
@@ -35,6 +36,7 @@ function initText({ spec, status }: Pod): string | undefined {
 function textOf(pod: Pod): string {
   const { metadata, status } = pod;
   if (metadata.deletionTimestamp) return status?.reason === 'NodeLost' ? 'Unknown' : 'Terminating';
+  if (status?.containerStatuses?.some((one) => one.ready && isSleeping(one))) return SLEEPING;
   const init = initText(pod);
   if (init) return init;
   const statuses = status?.containerStatuses ?? [];
@@ -49,7 +51,7 @@ const BUSY = ['Pending', 'ContainerCreating', 'PodInitializing', 'Terminating', 
 
 function toneOf(text: string, { status }: Pod, allReady: boolean): Tone {
   if (text === 'Running') return allReady ? 'good' : 'busy';
-  if (text === 'Completed' || text === 'Succeeded') return 'idle';
+  if (text === 'Completed' || text === 'Succeeded' || text === SLEEPING) return 'idle';
   if (text === 'Pending' && status?.conditions?.some(({ reason }) => reason === 'Unschedulable')) return 'bad';
   return BUSY.includes(text) || /^Init:\d/.test(text) ? 'busy' : 'bad';
 }

@@ -9,6 +9,7 @@ import { workloadOf } from '../../api/problems/owner.js';
 import { podState, type Tone } from '../model/pod-state.js';
 import { podProblem } from '../../api/problems/pods.js';
 import { byUid } from '../../api/problems/event-order.js';
+import { isUp, SLEEPING } from '../../api/skein/sleep.js';
 import type { LogSource } from '../net/log-merge.js';
 import { Detail, Missing } from '../parts/detail.js';
 import { Events } from '../parts/events.js';
@@ -130,7 +131,7 @@ function PodLog({ pod }: { readonly pod: Stored<Pod> }): JSX.Element {
 }
 
 function PodShell({ pod }: { readonly pod: Stored<Pod> }): JSX.Element {
-  const running = containersOf(pod).filter(({ name }) => statusOf(pod, name)?.state?.running);
+  const running = containersOf(pod).filter(({ name }) => isUp(statusOf(pod, name)));
   const [chosen, setChosen] = useState<string | undefined>(undefined);
   const container = running.find(({ name }) => name === chosen)?.name ?? running[0]?.name;
   if (container === undefined) return <div class="empty">No container runs.</div>;
@@ -160,6 +161,7 @@ function containerState(status: ContainerStatus | undefined): { readonly text: s
   if (running) return { text: status?.ready ? 'Running' : 'Not ready', tone: status?.ready ? 'good' : 'busy' };
   if (terminated) return { text: terminated.reason ?? 'Ended', tone: terminated.exitCode === 0 ? 'idle' : 'bad' };
   const reason = waiting?.reason ?? 'Waiting';
+  if (reason === SLEEPING) return { text: reason, tone: 'idle' };
   return { text: reason, tone: /Err|BackOff|Error|Invalid/.test(reason) ? 'bad' : 'busy' };
 }
 

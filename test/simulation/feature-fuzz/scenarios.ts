@@ -11,7 +11,9 @@ import { toConfigMap, UNUSED_SINCE } from '../../../src/api/registry/records.js'
 import * as kinds from '../../../src/api/resource.js';
 import { PROJECT_LABEL, SERVICE_LABEL } from '../../../src/api/skein/compose-labels.js';
 import { DESCRIPTION, MEMBER, networkLabel } from '../../../src/api/skein/compose-networks.js';
+import { isSleeping, SLEEP_AFTER } from '../../../src/api/skein/sleep.js';
 import { noMetrics } from '../../../src/base/metrics.js';
+import { seededRandom } from '../../../src/base/random.js';
 import type { Client } from '../../../src/client/client.js';
 import { TenantWork } from '../../../src/client/tenant-work.js';
 import { problemLister } from '../../../src/cluster/problems.js';
@@ -29,7 +31,9 @@ import { cancelReboots, requestReboots } from '../../../src/features/reboots/req
 import { registryImagesController } from '../../../src/features/registry/collector/controller.js';
 import { readRotation } from '../../../src/features/rotation/record.js';
 import { Shutdown } from '../../../src/features/shutdown/sequence.js';
+import { Sleeper } from '../../../src/features/sleep/sleeper.js';
 import { describedServices } from '../../../src/features/workers/peer/described-services.js';
+import { FakeSleepKernel } from '../../simulator/fake-sleep-kernel.js';
 import { SimNodeCalls } from '../../simulator/sim-node-calls.js';
 import { withSkippedTime } from '../../simulator/sim-node.js';
 import { times } from '../../unit/fuzz/growth.js';
@@ -139,6 +143,24 @@ const compose = (world: FeatureWorld): Scenario => ({
       );
     const { containers, oversized } = await world.finish(world.federation.clock.sleep(1).then(view));
     assert.deepEqual([containers.length, containers[0]?.image, oversized], [100, BYSTANDER, [TENANT]]);
+  },
+});
+
+/** Simulated pods have no network, so none has a client. */
+const sleep = (world: FeatureWorld): Scenario => ({
+  async act() {
+    const { clock, node } = world.cluster.workers[0]?.life ?? {};
+    assert.ok(clock && node);
+    const [kernel, pods] = [new FakeSleepKernel(), node.kubelet.sleep];
+    const deps = { client: node.client, clock, random: seededRandom(1), metrics: noMetrics, kernel, pods };
+    pods.supervisor = new Sleeper({ ...deps, log: world.cluster.sim.logger(WORKER) }, WORKER);
+    const metadata = { namespace: BYSTANDER, name: 'idle', annotations: { [SLEEP_AFTER]: '1m' } };
+    await world.create(kinds.PODS, '', { metadata, spec: { ...CONTAINERS, nodeName: WORKER } });
+    const status = () => world.find(kinds.PODS, 'idle')?.status?.containerStatuses?.[0];
+    await world.until('the pod sleeps', () => isSleeping(status()));
+    kernel.send();
+    await world.until('the pod wakes', () => kernel.delivered.length === 1 && status()?.state?.running);
+    await world.finish(world.agent.client.delete(kinds.PODS, BYSTANDER, 'idle'));
   },
 });
 
@@ -257,6 +279,7 @@ export const SCENARIOS = {
   alerts,
   backups,
   compose,
+  sleep,
   registry,
   rebalancing,
   rotation,

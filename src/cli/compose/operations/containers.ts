@@ -2,6 +2,7 @@
 import type { KubeObject, Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
 import type { Container, Pod, Service } from '../../../api/types/core-v1.js';
+import { SLEEPING } from '../../../api/skein/sleep.js';
 import { compareText } from '../../../base/text-order.js';
 import { recordedImages } from '../../../compose/translate/images.js';
 import { objectName, SERVICE_LABEL } from '../../../compose/translate/names.js';
@@ -12,7 +13,7 @@ import { isStopped, rejectionText, statusesOf, waitingText } from '../../../comp
 import { isWorkload } from '../../../compose/deploy/project-client.js';
 import { inOrder } from './deployed.js';
 
-export const STATES = ['created', 'running', 'restarting', 'removing', 'exited', 'unknown'] as const;
+export const STATES = ['created', 'running', 'sleeping', 'restarting', 'removing', 'exited', 'unknown'] as const;
 
 /** The keys are those of Docker Compose's JSON, with `Node` added. */
 export interface ContainerRow {
@@ -44,10 +45,12 @@ function conditionOf(pod: Pod, { name, readinessProbe }: Container, nowMs: numbe
     return { State: staysStopped ? 'exited' : 'restarting', Status, ExitCode: exitCode };
   }
   if (pod.status?.phase === 'Failed') return { State: 'exited', Status: `Failed: ${rejectionText(pod)}` };
-  if (state?.running) {
+  if (state?.running || state?.waiting?.reason === SLEEPING) {
     // Only the cluster marks a pod as not ready while all of its containers last reported that they are.
     if (!isReady(pod) && statuses.every((one) => one.ready))
       return { State: 'unknown', Status: 'Unknown: its machine does not answer' };
+    if (!state.running)
+      return { State: 'sleeping', Status: `Sleeping ${age(lastState?.terminated?.finishedAt)}${restarts}` };
     const Health = readinessProbe ? (ready ? 'healthy' : started ? 'unhealthy' : 'starting') : '';
     const note = Health === 'starting' ? 'health: starting' : Health || (ready ? '' : 'starting');
     return { State: 'running', Status: `Up ${age(state.running.startedAt)}${note && ` (${note})`}${restarts}`, Health };

@@ -7,6 +7,7 @@ import type { KubeObject, Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
 import { PODS } from '../../../api/resource.js';
 import type { Pod } from '../../../api/types/core-v1.js';
+import { isUp } from '../../../api/skein/sleep.js';
 import type { HttpClient } from '../../../client/http-client.js';
 import { NoProjectError } from '../../../compose/problems.js';
 import type { Project } from '../../../compose/read/project.js';
@@ -54,7 +55,7 @@ export class DeployedProject {
       (pod) => !isOneOff(pod) && !pod.metadata.deletionTimestamp && statusIn(pod),
     );
     const chosen = index === undefined ? replicas : replicas.slice(Number(index) - 1, Number(index));
-    const running = chosen.filter((one) => statusIn(one)?.state?.running);
+    const running = chosen.filter((one) => isUp(statusIn(one)));
     const pod = running.find(isReady) ?? running[0];
     if (pod) return { pod, container };
     const what = `${index === undefined ? '' : `replica ${index} of `}the service ${printable(service)}`;

@@ -2,6 +2,7 @@
 import type { ContainerStatus, Pod } from '../../../api/types/core-v1.js';
 import { sinceText } from './cells.js';
 import { isReady } from '../../../api/readiness.js';
+import { isSleeping, SLEEPING } from '../../../api/skein/sleep.js';
 
 const UNREACHABLE_REASON = 'NodeLost';
 
@@ -23,7 +24,7 @@ class RestartCount {
   add({ restartCount, lastState }: ContainerStatus): void {
     this.count += restartCount;
     const finished = lastState?.terminated?.finishedAt;
-    if (finished && Date.parse(finished) > this.lastMs) {
+    if (finished && lastState.terminated?.reason !== SLEEPING && Date.parse(finished) > this.lastMs) {
       this.lastMs = Date.parse(finished);
       this.last = finished;
     }
@@ -68,7 +69,7 @@ export function summarizePod(pod: Pod, nowMs: number): PodSummary {
     initRestarts.add(container);
     if (!sidecars.has(container.name)) continue;
     sidecarRestarts.add(container);
-    if (container.ready && container.started === true) ready += 1;
+    if (container.ready && (container.started === true || isSleeping(container))) ready += 1;
   }
   const initializing = initReason(pod);
   let restarts = initRestarts;
@@ -81,6 +82,7 @@ export function summarizePod(pod: Pod, nowMs: number): PodSummary {
     for (const container of (status?.containerStatuses ?? []).toReversed()) {
       restarts.add(container);
       const { waiting, terminated, running: runs } = container.state ?? {};
+      if (container.ready && isSleeping(container)) ready += 1;
       if (waiting?.reason) reason = waiting.reason;
       else if (terminated) reason = terminated.reason ? terminated.reason : endText(terminated);
       else if (container.ready && runs) {

@@ -289,18 +289,19 @@ export class KubeletServer implements Service {
       const allowed = await this.options.authorize(request, PROXY);
       if (allowed === false) return refuse(socket, '401 Unauthorized', 'Unauthorized');
       if (allowed !== true) return refuse(socket, '403 Forbidden', allowed);
-      return within(this.spanOf(request, socket), () => this.connect(url, request, socket, head));
+      return await within(this.spanOf(request, socket), () => this.connect(url, request, socket, head));
     } catch (error) {
       return refuse(socket, '500 Internal Server Error', errorText(error));
     }
   }
 
-  private connect(url: URL, request: IncomingMessage, socket: Duplex, head: Buffer): void {
+  private async connect(url: URL, request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
     const [kind, namespace = '', name = '', third = '', fourth] = url.pathname
       .split('/')
       .slice(1)
       .map(decodeURIComponent);
-    const found = this.deps.pods.find(namespace, name);
+    const { pods } = this.deps;
+    let found = pods.find(namespace, name);
     if (!found) return refuse(socket, '404 Not Found', `pod does not exist`);
     // The close of a socket that is gone would never be heard of.
     if (socket.destroyed) return undefined;
@@ -308,8 +309,16 @@ export class KubeletServer implements Service {
       return refuse(socket, '429 Too Many Requests', `the connection is refused: ${overBudgetText(STREAM_BUDGET)}`);
     }
     socket.once('close', () => this.streams.refund(namespace, 1));
+    if (kind !== 'exec' && kind !== 'attach' && kind !== 'portForward')
+      return refuse(socket, '404 Not Found', 'not found');
+    const woken = pods.keepAwake?.(found.pod.metadata.uid, kind === 'portForward' ? 'port-forward' : kind);
+    if (woken) {
+      socket.once('close', () => void woken.then((release) => release()));
+      await woken;
+      if (socket.destroyed) return undefined;
+      found = pods.find(namespace, name) ?? found;
+    }
     if (kind === 'portForward') return this.portForward(request, socket, head, found.observed);
-    if (kind !== 'exec' && kind !== 'attach') return refuse(socket, '404 Not Found', 'not found');
     // `/exec/{namespace}/{pod}/{uid}/{container}` is known too.
     return this.command(request, socket, head, kind, found, fourth ?? third, url.searchParams);
   }

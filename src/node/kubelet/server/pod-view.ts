@@ -10,6 +10,8 @@ export type FoundPod = Readonly<Pick<PodState, 'pod' | 'observed' | 'held'>>;
 export interface PodView {
   list(): Stored<Pod>[];
   find(namespace: string, name: string): FoundPod | undefined;
+  /** For a pod that may sleep: wakes it, and keeps it awake until the result is called. */
+  keepAwake?(uid: string, cause: string): Promise<() => void> | undefined;
   /** The probe results of running containers so far. */
   probeCounts?(): readonly ProbeCount[];
 }

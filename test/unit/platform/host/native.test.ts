@@ -32,6 +32,7 @@ describe('native programs', () => {
       cni: nativeProgram('cni', architecture),
       extents: nativeProgram('extents', architecture),
       unpacker: nativeProgram('unpacker', architecture),
+      holder: nativeProgram('holder', architecture),
       guard: nativeProgram('guard', architecture),
     };
     for (const [name, file] of Object.entries(programs)) {

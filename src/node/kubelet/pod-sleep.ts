@@ -1,0 +1,112 @@
+/**
+ * The kubelet's part of sleep (ADR 77): it stops and starts the containers, and a {@link SleepSupervisor} says when.
+ *
+ * | phase    | containers                                     | ready                | ends                              |
+ * |----------|------------------------------------------------|----------------------|-----------------------------------|
+ * | `asleep` | stop in order; the sandbox and the claims stay | yes                  | when the supervisor wakes the pod |
+ * | `waking` | finish stopping, then start with their images  | yes                  | when ready, failed or overdue     |
+ * | `awake`  | as in any pod                                  | as their probes say  | when the supervisor finds it idle |
+ *
+ * The record is a file of the pod, and is on the disk before a container stops.
+ */
+import { isSleeping, maySleep, WAKE_TIMEOUT_MS } from '../../api/skein/sleep.js';
+import type { Cancel, Clock } from '../../base/clock.js';
+import { errorText, type Logger } from '../../base/log.js';
+import type { PodFiles } from '../volumes/mounts/pod-volumes.js';
+import type { ProbeResults } from './plan.js';
+import { instancesOf, podContainers } from './pod-model.js';
+import type { PodState } from './pod-state.js';
+import { lastRun, parseSleep } from './sleep-record.js';
+
+const FILE = 'sleep.json';
+
+export type SyncedPod = Readonly<
+  Pick<PodState, 'uid' | 'pod' | 'observed' | 'sleep' | 'removed' | 'verdict' | 'suspension'>
+>;
+
+export interface SleepSupervisor {
+  /** Is called after every sync of any pod. */
+  synced(pod: SyncedPod): void;
+  /** A sleeping pod has a new sandbox, as after a reboot. Resolves when packets for its new address are held. */
+  readdressed(pod: SyncedPod): Promise<void>;
+  /** Wakes the pod, and keeps it awake until the result is called. */
+  keepAwake(uid: string, cause: string): Promise<Cancel> | undefined;
+  /** The address from which probes and hooks must connect, so that they do not count as traffic. */
+  probeSource(uid: string): string | undefined;
+}
+
+interface PodSleepDeps {
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly volumes: Pick<PodFiles, 'read' | 'write'>;
+  readonly stateOf: (uid: string) => PodState | undefined;
+  readonly again: (uid: string) => void;
+}
+
+export class PodSleep {
+  supervisor: SleepSupervisor | undefined;
+  private readonly adopted = new WeakSet<PodState>();
+
+  constructor(private readonly deps: PodSleepDeps) {}
+
+  fallAsleep(uid: string, ports: readonly string[]): void {
+    const state = this.deps.stateOf(uid);
+    if (!state) return;
+    const runs = podContainers(state.pod).flatMap(({ spec }) => instancesOf(state.observed, spec.name).slice(0, 1));
+    state.sleep = { phase: 'asleep', runs: runs.map(lastRun), ports, isUnsaved: true };
+    this.deps.again(uid);
+  }
+
+  wake(uid: string): void {
+    const { clock, stateOf, again } = this.deps;
+    const state = stateOf(uid);
+    if (state?.sleep?.phase !== 'asleep') return;
+    state.sleep = { ...state.sleep, phase: 'waking', deadlineMs: clock.monotonicMs() + WAKE_TIMEOUT_MS };
+    again(uid);
+  }
+
+  /** Reads what an earlier kubelet has recorded. */
+  async adopt(state: PodState): Promise<void> {
+    const { uid, pod, removed } = state;
+    if (removed || this.adopted.has(state)) return;
+    if (maySleep(pod) || pod.status?.containerStatuses?.some(isSleeping))
+      state.sleep = parseSleep(await this.deps.volumes.read(uid, FILE));
+    this.adopted.add(state);
+  }
+
+  /** A pod whose sleep cannot be recorded stays awake: the next kubelet would take its exits for its own. */
+  async save(state: PodState): Promise<void> {
+    while (state.sleep?.isUnsaved && !state.removed) {
+      const { phase, runs, ports } = state.sleep;
+      state.sleep = { ...state.sleep, isUnsaved: false };
+      try {
+        await this.deps.volumes.write(state.uid, FILE, JSON.stringify({ phase, runs, ports }), 0o600, { flush: true });
+      } catch (error) {
+        this.deps.log.warn('cannot record the sleep of a pod', { uid: state.uid, error: errorText(error) });
+        if (phase !== 'awake') state.sleep = undefined;
+      }
+    }
+  }
+
+  /** Ends a wake that has succeeded or failed. Otherwise returns the milliseconds until it is overdue. */
+  settle(state: PodState, probes: ProbeResults): number | undefined {
+    const { sleep } = state;
+    if (sleep?.phase !== 'waking') return undefined;
+    const leftMs = (sleep.deadlineMs ?? 0) - this.deps.clock.monotonicMs();
+    if (leftMs > 0 && !isWakeOver(state, probes)) return leftMs;
+    state.sleep = { ...sleep, phase: 'awake', isUnsaved: true };
+    this.deps.again(state.uid);
+    return undefined;
+  }
+}
+
+function isWakeOver({ pod, observed, sleep, failures }: PodState, probes: ProbeResults): boolean {
+  const outcomes = podContainers(pod).map(({ spec, kind }) => {
+    if (kind === 'ephemeral') return 'ready';
+    const [newest] = instancesOf(observed, spec.name);
+    const run = sleep?.runs.some(({ id }) => id === newest?.id) ? undefined : newest;
+    if (run?.state === 'exited' && (kind !== 'init' || run.exitCode !== 0)) return 'failed';
+    return kind === 'init' || (run && probes.ready(run.id)) ? 'ready' : 'starting';
+  });
+  return failures.size > 0 || outcomes.includes('failed') || !outcomes.includes('starting');
+}

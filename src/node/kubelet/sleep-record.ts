@@ -1,0 +1,83 @@
+/** What the kubelet records of a pod's sleep, and what follows from it for the pod's containers. Pure. */
+import { SLEEPING } from '../../api/skein/sleep.js';
+import type { Container as ContainerSpec } from '../../api/types/core-v1.js';
+import { isRecord } from '../../base/is-record.js';
+import { IMAGE_VOLUMES_NOTE } from '../images/image-collector.js';
+import type { Container } from '../runtime/runtime.js';
+import { NOTE } from './container-notes.js';
+import { instancesOf, type Observed } from './pod-model.js';
+
+/** The newest run of a container when its pod fell asleep. */
+export interface LastRun extends Pick<Container, 'id' | 'name' | 'image' | 'imageId'> {
+  /** False for an init container that had finished. */
+  readonly wasRunning: boolean;
+  readonly publicImageId: string;
+  /** The ids of the images that it mounted, separated by spaces. */
+  readonly volumeImageIds: string;
+}
+
+export interface Sleep {
+  readonly phase: 'asleep' | 'waking' | 'awake';
+  readonly runs: readonly LastRun[];
+  /** What the pod listened on, such as `80/TCP`. */
+  readonly ports: readonly string[];
+  readonly isUnsaved?: boolean;
+  /** When a wake is overdue, on the monotonic clock. */
+  readonly deadlineMs?: number;
+}
+
+/** Whether the pod is asleep or waking. */
+export const isDormant = (sleep: Sleep | undefined): boolean => sleep !== undefined && sleep.phase !== 'awake';
+
+/** The ids of the containers that the pod's last sleep stops. */
+export const stoppedBy = (sleep: Sleep | undefined): string[] =>
+  sleep?.runs.filter(({ wasRunning }) => wasRunning).map(({ id }) => id) ?? [];
+
+export const stillStopping = (sleep: Sleep | undefined, { containers }: Observed): Container[] =>
+  sleep ? containers.filter(({ id, state }) => state === 'running' && stoppedBy(sleep).includes(id)) : [];
+
+/** The run that the next start of a container continues; undefined if that start is not part of a wake. */
+export function runToResume(
+  sleep: Sleep | undefined,
+  observed: Observed,
+  { name, image }: ContainerSpec,
+): LastRun | undefined {
+  const run = sleep?.runs.find((one) => one.name === name && one.image === image);
+  if (!run) return undefined;
+  const newest = instancesOf(observed, name).find(({ state }) => state === 'exited');
+  return (newest ? newest.id === run.id : isDormant(sleep)) ? run : undefined;
+}
+
+/** How many of a container's runs so far began with a wake, and so were no restarts. */
+export const wakesOf = (container: Container | undefined): number => Number(container?.annotations[NOTE.wakes]) || 0;
+
+/** The same for the container's next run. */
+export function nextWakes(observed: Observed, name: string): number {
+  const last = instancesOf(observed, name).find(({ state }) => state === 'exited');
+  return wakesOf(last) + (last?.reason === SLEEPING ? 1 : 0);
+}
+
+export const lastRun = ({ id, name, image, imageId, state, annotations }: Container): LastRun => ({
+  id,
+  name,
+  image,
+  imageId,
+  wasRunning: state === 'running',
+  publicImageId: annotations[NOTE.imageId] ?? imageId,
+  volumeImageIds: annotations[IMAGE_VOLUMES_NOTE] ?? '',
+});
+
+const isLastRun = (value: unknown): value is LastRun =>
+  isRecord(value) &&
+  ['id', 'name', 'image', 'imageId', 'publicImageId', 'volumeImageIds'].every((key) => typeof value[key] === 'string');
+
+/** A pod with a damaged record starts as after a crash. */
+export function parseSleep(text: string): Sleep | undefined {
+  try {
+    const { phase, runs, ports } = JSON.parse(text) as Record<string, unknown>;
+    if (!Array.isArray(runs) || !runs.every(isLastRun) || !Array.isArray(ports)) return undefined;
+    return { phase: phase === 'awake' ? phase : 'asleep', runs, ports: ports.map(String) };
+  } catch {
+    return undefined;
+  }
+}

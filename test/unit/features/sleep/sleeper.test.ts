@@ -1,0 +1,284 @@
+/** The real kubelet and sleeper on a manual clock. test/integration/network/sleep.test.ts has the real kernel. */
+import assert from 'node:assert/strict';
+import { podProblem } from '../../../../src/api/problems/pods.js';
+import { isReady } from '../../../../src/api/readiness.js';
+import { EVENTS, PODS } from '../../../../src/api/resource.js';
+import { RESTART } from '../../../../src/api/skein/docker-annotations.js';
+import { isSleeping, SLEEP_AFTER } from '../../../../src/api/skein/sleep.js';
+import { silentLogger } from '../../../../src/base/log.js';
+import { noMetrics } from '../../../../src/base/metrics.js';
+import { seededRandom } from '../../../../src/base/random.js';
+import { containerRows } from '../../../../src/cli/compose/operations/containers.js';
+import { summarizePod } from '../../../../src/control/apiserver/tables/pod-cells.js';
+import { Sleeper } from '../../../../src/features/sleep/sleeper.js';
+import { ImageManager } from '../../../../src/node/images/image-manager.js';
+import { Kubelet } from '../../../../src/node/kubelet/kubelet.js';
+import { FakeRuntime } from '../../../../src/node/runtime/fake/fake-runtime.js';
+import type { FakeProgram } from '../../../../src/node/runtime/fake/program.js';
+import { podState } from '../../../../src/ui/model/pod-state.js';
+import { FakeSleepKernel } from '../../../simulator/fake-sleep-kernel.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
+import { MemoryClient } from '../../../simulator/memory-client.js';
+import { SimFiles } from '../../../simulator/sim-runtime.js';
+
+const CONTEXT = {
+  nodeName: 'a',
+  hostIps: ['192.0.2.1'],
+  clusterDns: { servers: [], domain: 'cluster.local' },
+  hostDns: { servers: [], searches: [], options: [] },
+  memoryCapacityBytes: 2 ** 30,
+  allocatable: { cpu: '2' },
+};
+const WEB = { name: 'web', image: 'web:latest' };
+const IDLE_MS = 80_000;
+
+describe('sleep', () => {
+  let clock: ManualClock;
+  let client: MemoryClient;
+  let runtime: FakeRuntime;
+  let kernel: FakeSleepKernel;
+  let kubelet: Kubelet;
+  let sleeper: Sleeper;
+  let program: FakeProgram;
+  let disk: ConstructorParameters<typeof SimFiles>[0];
+  let files: SimFiles;
+
+  async function startAgent(): Promise<void> {
+    const deps = {
+      client,
+      runtime,
+      clock,
+      random: seededRandom(clock.monotonicMs()),
+      log: silentLogger,
+      metrics: noMetrics,
+    };
+    kubelet = new Kubelet(
+      { ...deps, images: new ImageManager(deps), files: (sources) => (files = new SimFiles(disk, sources)) },
+      { root: '/', context: CONTEXT },
+    );
+    kubelet.sleep.supervisor = sleeper = new Sleeper({ ...deps, kernel, pods: kubelet.sleep }, 'a');
+    sleeper.expect((await runtime.list()).sandboxes.map(({ uid }) => uid));
+    await kubelet.start();
+    await clock.advance(2_000);
+  }
+  const stopAgent = () => Promise.all([kubelet.stop().then(() => sleeper.stop()), clock.advance(5_000)]);
+
+  beforeEach(async () => {
+    [clock, kernel, program, disk] = [new ManualClock(), new FakeSleepKernel(), {}, new Map()];
+    client = new MemoryClient({ clock, random: seededRandom(1) });
+    runtime = new FakeRuntime({ clock, random: seededRandom(3) }, { programs: () => program });
+    await startAgent();
+  });
+  afterEach(() => stopAgent());
+
+  const pod = () => client.all(PODS)[0] ?? assert.fail('there is no pod');
+  const web = () => pod().status?.containerStatuses?.[0];
+  const events = (reason: string) => client.all(EVENTS).flatMap((one) => (one.reason === reason ? [one.message] : []));
+  const listen = (...ports: string[]) => (kernel.sockets = { listening: new Set(ports), hasClients: false });
+  const patch = (change: object) => client.patch(PODS, 'default', 'p', 'merge', change);
+  const assertNeverStopped = () => assert.deepEqual([Boolean(web()?.state?.running), web()?.lastState], [true, {}]);
+  async function create(spec: object = {}, annotations: object = {}): Promise<void> {
+    const metadata = { namespace: 'default', name: 'p', annotations: { [SLEEP_AFTER]: '1m', ...annotations } };
+    await client.create(PODS, { metadata, spec: { nodeName: 'a', containers: [WEB], ...spec } });
+    await clock.advance(2_000);
+  }
+  async function idle(): Promise<void> {
+    await clock.advance(IDLE_MS);
+    assert.ok(isSleeping(web()) && isReady(pod()), JSON.stringify(pod().status));
+  }
+  async function connect(port?: string): Promise<void> {
+    kernel.send(port);
+    await clock.advance(500);
+  }
+
+  it('shows a sleeping pod as healthy, also after earlier crashes', async () => {
+    await create();
+    for (let crashes = 0; crashes < 3; crashes++) {
+      runtime.crash(web()?.containerID?.replace('fake://', '') ?? '');
+      await clock.advance(30_000);
+    }
+    await idle();
+    assert.deepEqual(summarizePod(pod(), clock.nowMs()), { ready: '1/1', status: 'Sleeping', restarts: '3' });
+    assert.deepEqual([podState(pod()).text, podState(pod()).tone], ['Sleeping', 'idle']);
+    assert.equal(containerRows([], [pod()], clock.nowMs())[0]?.State, 'sleeping');
+    assert.equal(podProblem(pod(), [], clock.nowMs()), undefined);
+  });
+
+  it('wakes without a pull, a back-off or a counted restart, whatever the exit code', async () => {
+    await create({}, { [RESTART]: 'on-failure' });
+    runtime.fail('pullImage', new Error('the registry is down'));
+    for (const stopExitCode of [0, 143, 0, 1]) {
+      await idle();
+      program = { stopExitCode };
+      await connect();
+      assert.ok(web()?.state?.running);
+    }
+    assert.deepEqual([kernel.delivered.length, web()?.restartCount, kernel.rules?.queue], [4, 0, undefined]);
+    assert.deepEqual(events('Woken'), ['Woken by a connection from 192.0.2.7 to port 80/TCP']);
+    assert.equal((await runtime.list()).containers.length, 2);
+  });
+
+  it('stays awake for packets, open connections and sessions', async () => {
+    await create();
+    for (let round = 0; round < 3; round++) await clock.advance(50_000).then(() => connect());
+    kernel.sockets = { ...kernel.sockets, hasClients: true };
+    await clock.advance(IDLE_MS);
+    const end = await kubelet.keepAwake(pod().metadata.uid, 'exec');
+    listen('80/TCP');
+    await clock.advance(IDLE_MS);
+    assertNeverStopped();
+    end?.();
+    await idle();
+  });
+
+  it('stays awake for a packet that passes just before the rule', async () => {
+    await create();
+    kernel.beforeChange = (wanted) => void (wanted?.queue && !kernel.rules?.queue && kernel.send());
+    await clock.advance(IDLE_MS);
+    assert.deepEqual([kernel.delivered.length, kernel.rules?.queue], [1, undefined]);
+    assertNeverStopped();
+  });
+
+  it('gives a packet that comes during the stop to the next run', async () => {
+    program = { stopAfterMs: 25_000 };
+    await create();
+    await clock.advance(IDLE_MS);
+    const { containerID } = web() ?? {};
+    await connect();
+    assert.deepEqual([kernel.delivered, isReady(pod())], [[], true]);
+    await clock.advance(25_000);
+    assert.equal(kernel.delivered.length, 1);
+    assert.notEqual(web()?.containerID, containerID);
+  });
+
+  it('releases each packet when the probe passes and its port is open', async () => {
+    let exitCode = 0;
+    program = { exec: () => ({ exitCode }) };
+    listen('80/TCP', '53/UDP');
+    await create({ containers: [{ ...WEB, readinessProbe: { exec: { command: ['check'] }, periodSeconds: 30 } }] });
+    await idle();
+    exitCode = 1;
+    listen('80/TCP');
+    for (const port of ['53/UDP', '80/TCP', '81/TCP']) await connect(port);
+    assert.deepEqual([kernel.delivered.length, isReady(pod())], [0, true]);
+    exitCode = 0;
+    await clock.advance(500);
+    assert.equal(kernel.delivered.join(), '80/TCP,81/TCP');
+    listen('80/TCP', '53/UDP');
+    await clock.advance(5_000);
+    assert.deepEqual([kernel.delivered.length, events('Unhealthy')], [3, []]);
+  });
+
+  for (const [what, broken, afterMs] of [
+    ['crashes', { exitAfterMs: 100, exitCode: 3 }, 1_000],
+    ['cannot be started', { startError: 'no such file' }, 1_000],
+    ['never passes its probe', {}, 61_000],
+  ] as const) {
+    it(`makes a pod unready that ${what} while waking`, async () => {
+      program = { exec: () => ({ exitCode: 0 }) };
+      await create({ containers: [{ ...WEB, readinessProbe: { exec: { command: ['check'] } } }] });
+      await idle();
+      program = broken;
+      await connect();
+      await clock.advance(afterMs);
+      assert.ok(!isReady(pod()));
+      await clock.advance(61_000);
+      assert.ok(podProblem(pod(), [], clock.nowMs()));
+      assert.deepEqual([events('FailedToWake').length, kernel.rules?.queue], [1, undefined]);
+    });
+  }
+
+  it("keeps the sleep and its rule through the agent's restart", async () => {
+    await create();
+    await idle();
+    let wasOpen = false;
+    kernel.beforeChange = () => void (wasOpen ||= !kernel.rules?.queue);
+    await stopAgent().then(startAgent);
+    assert.deepEqual([isSleeping(web()), wasOpen], [true, false]);
+    await connect();
+    await stopAgent().then(startAgent);
+    assert.deepEqual([kernel.delivered.length, isSleeping(web()), web()?.restartCount], [1, false, 0]);
+  });
+
+  it('publishes the address of a new sandbox only when its packets are held', async () => {
+    await create();
+    await idle();
+    const bind = kernel.bind.bind(kernel);
+    kernel.bind = (...args) => clock.sleep(3_000).then(() => bind(...args));
+    runtime.crashSandbox((await runtime.list()).sandboxes[0]?.id ?? '');
+    await clock.advance(2_000);
+    assert.ok(!isReady(pod()));
+    kernel.bind = bind;
+    await clock.advance(5_000);
+    assert.deepEqual([isReady(pod()), kernel.rules?.addresses], [true, [pod().status?.podIP]]);
+  });
+
+  for (const [what, act] of Object.entries({
+    'its image is changed': () => patch({ spec: { containers: [{ ...WEB, image: 'web:2' }] } }),
+    'its annotation is removed': () => patch({ metadata: { annotations: null } }),
+    'its exited container is pruned': () => runtime.removeContainer(web()?.containerID?.replace('fake://', '') ?? ''),
+    'the holder ends': () => Promise.resolve(kernel.listener?.onEnd('SIGKILL')),
+  })) {
+    it(`wakes a pod when ${what}`, async () => {
+      await create();
+      await idle();
+      await act();
+      await clock.advance(5_000);
+      assert.ok(web()?.state?.running);
+      assert.deepEqual([web()?.image, kernel.rules?.queue], [pod().spec?.containers[0]?.image, undefined]);
+    });
+  }
+
+  it('wakes pods when iptables keeps failing, but not at one failure', async () => {
+    await create();
+    await idle();
+    let failures = 1;
+    kernel.beforeChange = () => assert.ok(failures-- <= 0, 'iptables fails');
+    await idle();
+    assert.deepEqual(events('Woken'), []);
+    failures = Infinity;
+    await clock.advance(IDLE_MS);
+    assert.ok(web()?.state?.running);
+  });
+
+  for (const [why, prepare] of Object.entries({
+    'its node cannot hold packets: no NFQUEUE': () =>
+      (kernel.beforeChange = (one) => assert.ok(!one?.queue, 'no NFQUEUE')),
+    'its node cannot hold packets: no queue': () => (kernel.bind = () => Promise.reject(new Error('no queue'))),
+    'it listens on no TCP or UDP port, so nothing would wake it': () => listen(),
+  })) {
+    it(`says that a pod stays awake because ${why}`, async () => {
+      await create();
+      prepare();
+      await clock.advance(3 * IDLE_MS);
+      assertNeverStopped();
+      assert.deepEqual(
+        [events('CannotSleep'), kernel.rules?.queue],
+        [[`The pod stays awake, because ${why}`], undefined],
+      );
+    });
+  }
+
+  it('leaves a pod awake that runs to completion', async () => {
+    await create({ restartPolicy: 'OnFailure' });
+    await clock.advance(IDLE_MS);
+    assertNeverStopped();
+    assert.deepEqual(events('CannotSleep'), ['The pod stays awake, because it runs to completion']);
+  });
+
+  it('stops nothing if the sleep cannot be recorded', async () => {
+    await create();
+    files.write = () => Promise.reject(new Error('the disk is full'));
+    await clock.advance(IDLE_MS);
+    assertNeverStopped();
+    assert.equal(kernel.rules?.queue, undefined);
+  });
+
+  it('removes a sleeping pod with its rules', async () => {
+    await create();
+    await idle();
+    await client.delete(PODS, 'default', 'p');
+    await clock.advance(5_000);
+    assert.deepEqual([await runtime.list(), kernel.rules], [{ sandboxes: [], containers: [] }, undefined]);
+  });
+});
