@@ -8,6 +8,7 @@ import type { KubeObject } from '../object.js';
 import { applyMergePatch } from '../patch/merge.js';
 import { podReferences } from '../pod-references.js';
 import type { ResourceRef } from '../resource.js';
+import { RECORD_LABEL, STOPPED } from '../skein/compose-labels.js';
 import { LOCALHOST_PORTS } from '../skein/docker-annotations.js';
 import { STOPPED_CLASS } from '../skein/ingress-class.js';
 import { ADDRESS, POOL, SHARED } from '../skein/load-balancer-annotations.js';
@@ -52,6 +53,8 @@ export function planCopy<T extends Planned>(objects: readonly T[], from: string)
   const separated = objects.flatMap((planned) => {
     const { resource, object } = planned;
     const { namespace, name } = object.metadata;
+    // A rollback would deploy the original's objects, with its paths and host names.
+    if (object.metadata.labels?.[RECORD_LABEL] !== undefined) return [];
     const verdict = verdictOn(planned, original);
     const subject = `${resource.kind} ${name}`;
     switch (verdict.type) {
@@ -125,7 +128,7 @@ function verdictOn(planned: Planned, original: Original): Verdict {
   if (spec) {
     const reasons = [...sharedBy(spec, original)];
     if (resource.group === 'batch') reasons.push("it would repeat the original's work");
-    const by = switchOf(kind, object);
+    const by = switchOf(kind, object) ?? switchOfStopped(object);
     return by && reasons.length > 0
       ? { type: 'stop', by, why: [...new Set(reasons)].slice(0, 5).join(', and ') }
       : KEEP;
@@ -141,6 +144,14 @@ function verdictOn(planned: Planned, original: Original): Verdict {
   const name = original.nameIn(text);
   if (name !== undefined) return { type: 'omit', why: `it names the original's ${name}` };
   return /"(?:hostPath|nfs)":\{/.test(text) ? { type: 'omit', why: "it uses the original's storage" } : KEEP;
+}
+
+/** `skein start` starts what `skein stop` has marked, so the copy of a stopped service loses the mark. */
+function switchOfStopped({ kind, metadata }: KubeObject): Switch | undefined {
+  const replicas = metadata.annotations?.[STOPPED];
+  if (replicas === undefined) return undefined;
+  const spec = kind === 'Job' ? { suspend: false } : { replicas: Number(replicas) || 1 };
+  return { stop: { metadata: { annotations: { [STOPPED]: null } } }, start: { spec } };
 }
 
 /** A read-only mount does not protect a socket or a device. */

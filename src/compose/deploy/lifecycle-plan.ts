@@ -1,5 +1,6 @@
 /** The plans of `stop`, `start` and `restart`, which keep the settings that are deployed. Pure. */
 import type { KubeObject, Stored } from '../../api/object.js';
+import { STOPPED } from '../../api/skein/compose-labels.js';
 import { annotatedList, COPIED_VOLUMES } from '../../api/skein/docker-annotations.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { Project } from '../read/project.js';
@@ -12,13 +13,13 @@ import { keysOf, originOf } from './origins.js';
 import { EMPTY_PLAN, removal, type Operation, type Plan, type Step } from './plan.js';
 import { isStopped } from './progress.js';
 
-/** On a stopped workload: its replicas. It is also a node label that no node has, which stops a DaemonSet. */
-const STOPPED = 'compose.skein.dev/stopped';
 /** The annotation of `kubectl rollout restart`. */
 const RESTARTED_AT = 'kubectl.kubernetes.io/restartedAt';
 
 const replicasOf = ({ spec }: KubeObject) => (spec as { replicas?: number }).replicas;
 export const isSuspended = ({ metadata }: KubeObject): boolean => metadata.annotations?.[STOPPED] !== undefined;
+/** A Job that `stop` has not suspended. In a copy from a backup, it would repeat the original's work. */
+const isHeld = (one: KubeObject) => (one.spec as { suspend?: boolean }).suspend === true && !isSuspended(one);
 
 /** The files help out for a workload of an earlier release. */
 function dependenciesOf(workload: KubeObject, project: Project | undefined): readonly Dependency[] {
@@ -58,7 +59,7 @@ function switchOf({ kind }: KubeObject, isOn: boolean, replicas: number | undefi
 }
 
 export function suspension(object: KubeObject): Operation[] {
-  if (hasFinished(object) || replicasOf(object) === 0) return [];
+  if (hasFinished(object) || replicasOf(object) === 0 || isHeld(object)) return [];
   const metadata = { annotations: { [STOPPED]: String(replicasOf(object) ?? 1) } };
   return [{ type: 'patch', object, patch: { metadata, spec: switchOf(object, false, 0) }, endsPods: true }];
 }
@@ -114,13 +115,21 @@ export function planStop({ workloads, project }: Selection): Plan {
   return { ...EMPTY_PLAN, before, warnings: workloads.flatMap(copyWarnings) };
 }
 
-function planOf({ workloads, project }: Selection, start: Step['start'], of: (live: Stored) => Operation[]): Plan {
+function planOf(
+  { workloads, named, project }: Selection,
+  start: Step['start'],
+  of: (live: Stored) => Operation[],
+): Plan {
   const before: Operation[] = [];
   const steps: Step[] = [];
   for (const workload of stopOrder(workloads, project).flat().toReversed()) {
     const name = serviceOf(workload);
     if (replicasOf(workload) === 0 && !isSuspended(workload)) {
       before.push({ type: 'say', text: `${name}: has no replicas; see skein up` });
+      continue;
+    }
+    if (isHeld(workload) && !named.includes(workload)) {
+      before.push({ type: 'say', text: `${name}: stays suspended; skein restart ${name} runs it` });
       continue;
     }
     const dependencies = dependenciesOf(workload, project).filter(({ service }) =>

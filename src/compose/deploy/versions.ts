@@ -7,6 +7,7 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import * as z from 'zod';
 import type { KubeObject, Stored } from '../../api/object.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
+import { RECORD_LABEL } from '../../api/skein/compose-labels.js';
 import type { Pod, Secret } from '../../api/types/core-v1.js';
 import { rfc3339 } from '../../base/clock.js';
 import { groupBy } from '../../base/group-by.js';
@@ -23,8 +24,6 @@ import { statusesOf } from './progress.js';
 import { isWorkload, type ProjectClient } from './project-client.js';
 import { DeployError, type Environment } from './environment.js';
 
-/** The project's own label would make every `up`, also that of an earlier release, delete the record. */
-const RECORD_LABEL = 'compose.skein.dev/version-of';
 const KEPT_VERSIONS = 2;
 const PART_BYTES = 750_000;
 const MAX_PARTS = 32;

@@ -26,6 +26,19 @@ const AROUND = [
 ];
 
 describe('the copy of a namespace', () => {
+  it("gives neither `skein rollback` nor `skein start` a way onto the original's path", () => {
+    const record = stored('/secrets', 'shop.version.1', {}, { labels: { 'compose.skein.dev/version-of': 'shop' } });
+    const spec = { replicas: 0, template: { spec: mounting({ hostPath: { path: '/srv/db' } }) } };
+    const stopped = stored('apps/statefulsets', 'db', { spec }, { annotations: { 'compose.skein.dev/stopped': '2' } });
+    const { objects, warnings } = plan([record, stopped]);
+    assert.deepEqual(
+      objects.map(({ object }: Json) => object.metadata),
+      [{ namespace: 'copy', name: 'db', annotations: {} }],
+    );
+    assert.match(warnings.join(), /db is stopped: it shares the path.*"replicas":2/);
+    assert.equal(plan([record, stopped], 'shop').objects.length, 2);
+  });
+
   const SHARED: Record<string, Json> = {
     'the path /srv/db': mounting({ hostPath: { path: '/srv/db/' } }),
     'the NFS export nas:/db': mounting({ nfs: { server: 'nas', path: '/db' } }),
