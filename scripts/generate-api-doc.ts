@@ -7,6 +7,7 @@ import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { createAdminApi } from '../src/admin/routes.js';
 import { alertRoutes } from '../src/features/alerts/feature.js';
+import { projectRoutes } from '../src/features/compose/projects/feature.js';
 import { BACKUP_DEFINITIONS } from '../src/api/backups/definitions.js';
 import { apiVersionOf } from '../src/api/resource.js';
 import { KindRegistry } from '../src/api/schema/registry.js';
@@ -78,6 +79,10 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'POST rotation': ['starts or directs a key rotation'],
   'GET alerts': ['the receivers of [alerts](../operate/alerts.md), without their URLs, and the alerts that are firing'],
   'POST alerts/test': ['sends a test message to all receivers, or to the one that `receiver` names'],
+  'POST projects/*': [
+    '`projects/NAMESPACE/PROJECT/COMMAND` runs `restart`, `stop`, `start` or `rollback` for the [dashboard](../operate/dashboard.md#operate-a-compose-project), or lists `versions`; `?dryRun=true`. The answer is JSON lines',
+    "`patch` on the namespace's `deployments`, or `list` on its `secrets` for `versions`. The command uses the request's bearer token",
+  ],
   'GET chaos': ['what `skein chaos` may do to that peer'],
   'POST chaos': ['kills, pauses or isolates that peer; 403 unless it runs with `--chaos`'],
   'GET links': ['lists [links](../clusters/links.md)'],
@@ -140,6 +145,7 @@ function routeTable(): string {
     alertRoutes,
     backupRoutes,
     linkRoutes,
+    projectRoutes,
     rebootRoutes,
     rebalancingRoutes,
     registryRoutes,

@@ -8,6 +8,7 @@ import { createAlerts } from '../features/alerts/feature.js';
 import { NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
 import { createBackups } from '../features/backups/feature.js';
+import { createProjectCommands } from '../features/compose/projects/feature.js';
 import { combineFeatures } from '../features/feature.js';
 import { createFederation } from '../features/federation/feature.js';
 import { apiAddresses } from '../cluster/joining/joins.js';
@@ -61,6 +62,8 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
   const rebalancing = createRebalancing({ ...base, client, replica, newCluster: peer.newCluster });
   const shutdown = createShutdown(base, { mesh, replica });
   const reboots = createReboots({ ...base, replica, calls: servers.calls });
+  const server = `https://${config.listenAddress ?? '127.0.0.1'}:${config.apiPort}`;
+  const projects = createProjectCommands({ ownApi: () => ({ server, ca: keyring.trustedPem }) });
   const warnings = (): PeerWarnings[] => [...coreWarnings(peer), ...all.warnings()];
   const problems = problemLister(base, replica, () => [
     ...diskProblems(mesh.membership.members()),
@@ -72,6 +75,7 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
     workers,
     registry,
     backups,
+    projects,
     federation,
     shutdown,
     reboots,

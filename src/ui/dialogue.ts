@@ -5,6 +5,8 @@ import type { PageClock } from './page-clock.js';
 export interface Question {
   readonly title: string;
   readonly text: readonly string[];
+  /** The output of a dry run. */
+  readonly plan: string;
   /** The label of the confirm button. */
   readonly yes: string;
   readonly answer: (yes: boolean) => void;
@@ -26,13 +28,13 @@ export class Dialogue {
 
   constructor(private readonly clock: PageClock) {}
 
-  ask(title: string, text: readonly string[], yes: string): Promise<boolean> {
+  ask(title: string, text: readonly string[], yes: string, plan = ''): Promise<boolean> {
     return new Promise((resolve) => {
       const answer = (said: boolean) => {
         this.question.value = undefined;
         resolve(said);
       };
-      this.question.value = { title, text, yes, answer };
+      this.question.value = { title, text, plan, yes, answer };
     });
   }
 

@@ -1,4 +1,5 @@
 /** The kinds that views follow, with their types. */
+import { BACKUP_GROUP, type BackupRestore, type BackupSchedule } from '../api/backups/resources.js';
 import type { DaemonSet, Deployment, ReplicaSet, StatefulSet, ControllerRevision } from '../api/types/apps-v1.js';
 import type { CronJob, Job } from '../api/types/batch-v1.js';
 import type { Lease } from '../api/types/coordination-v1.js';
@@ -9,6 +10,7 @@ import type {
   PersistentVolume,
   PersistentVolumeClaim,
   Pod,
+  Secret,
   Service,
 } from '../api/types/core-v1.js';
 import type { EndpointSlice } from '../api/types/discovery-v1.js';
@@ -22,18 +24,19 @@ const core = <T>(kind: string, resource: string, namespaced = true): KindOf<T> =
   kind,
   namespaced,
 });
-const of = <T>(group: string, kind: string, resource: string): KindOf<T> => ({
+const of = <T>(group: string, kind: string, resource: string, namespaced = true): KindOf<T> => ({
   group,
   version: 'v1',
   resource,
   kind,
-  namespaced: true,
+  namespaced,
 });
 
 export const PODS = core<Pod>('Pod', 'pods');
 export const NODES = core<Node>('Node', 'nodes', false);
 export const NAMESPACES = core<Namespace>('Namespace', 'namespaces', false);
 export const SERVICES = core<Service>('Service', 'services');
+export const SECRETS = core<Secret>('Secret', 'secrets');
 export const EVENTS = core<Event>('Event', 'events');
 export const CLAIMS = core<PersistentVolumeClaim>('PersistentVolumeClaim', 'persistentvolumeclaims');
 export const VOLUMES = core<PersistentVolume>('PersistentVolume', 'persistentvolumes', false);
@@ -47,3 +50,5 @@ export const JOBS = of<Job>('batch', 'Job', 'jobs');
 export const CRON_JOBS = of<CronJob>('batch', 'CronJob', 'cronjobs');
 export const ENDPOINT_SLICES = of<EndpointSlice>('discovery.k8s.io', 'EndpointSlice', 'endpointslices');
 export const INGRESSES = of<Ingress>('networking.k8s.io', 'Ingress', 'ingresses');
+export const BACKUP_SCHEDULES = of<BackupSchedule>(BACKUP_GROUP, 'BackupSchedule', 'backupschedules', false);
+export const BACKUP_RESTORES = of<BackupRestore>(BACKUP_GROUP, 'BackupRestore', 'backuprestores', false);

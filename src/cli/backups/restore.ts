@@ -1,7 +1,8 @@
 /** `skein backup restore`: a claim or a namespace, into the running cluster. */
 import type { Command } from 'commander';
 import { restoringText } from '../../api/backups/catalog.js';
-import { BACKUP_ANNOTATION, BACKUP_API_VERSION, BACKUPRESTORES, isFinished } from '../../api/backups/resources.js';
+import { BACKUPRESTORES, isFinished } from '../../api/backups/resources.js';
+import { restoreRequest } from '../../api/backups/restore-request.js';
 import { dns1123Label, dns1123Subdomain } from '../../api/names.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -49,21 +50,14 @@ async function restore(what: string, flags: Flags, context: CliContext): Promise
     throw new UsageError(`--as takes ${from.claim === undefined ? 'a NAMESPACE' : 'NAMESPACE/CLAIM'} here`);
   const { client } = await connect(flags, context);
   const { spec } = await scheduleNamed(client, flags.schedule);
-  const created = await client.create(BACKUPRESTORES, {
-    apiVersion: BACKUP_API_VERSION,
-    kind: BACKUPRESTORES.kind,
-    metadata: {
-      generateName: `${to.namespace.slice(0, 50)}-`,
-      ...(flags.replace && { annotations: { [BACKUP_ANNOTATION.replace]: 'true' } }),
-    },
-    spec: {
-      target: spec.target,
-      namespace: from.namespace,
-      toNamespace: to.namespace,
-      ...(from.claim && to.claim ? { claim: from.claim, toClaim: to.claim } : {}),
-      ...(flags.backup === undefined ? {} : { backup: flags.backup }),
-    },
-  });
+  const wanted = {
+    target: spec.target,
+    namespace: from.namespace,
+    toNamespace: to.namespace,
+    ...(from.claim && to.claim ? { claim: from.claim, toClaim: to.claim } : {}),
+    ...(flags.backup === undefined ? {} : { backup: flags.backup }),
+  };
+  const created = await client.create(BACKUPRESTORES, restoreRequest(wanted, flags.replace === true));
   context.stdout.write(`restore "${created.metadata.name}" created\n`);
   if (!flags.wait) return;
   const said = new Set<string>();

@@ -34,6 +34,12 @@ export interface LifecycleRequest {
   readonly removeOrphans?: boolean | undefined;
 }
 
+/** A dry run prints the plan's warnings or throws its refusals, and writes nothing. */
+type Checkable = LifecycleRequest & { readonly dryRun?: true };
+
+const lockedFor = (session: Session, command: string, { dryRun }: Checkable, work: (held: Session) => Promise<void>) =>
+  dryRun ? work(session) : withLock(session, command, work);
+
 const sourceOf = ({ source, isByName }: LifecycleRequest, { existing }: Observed) =>
   !isByName || existing.some((one) => originOf(one)?.directory === source?.project.directory) ? source : undefined;
 
@@ -73,21 +79,21 @@ async function select({ client }: Session, request: LifecycleRequest, command: s
   return { observed, source, selection, intent: { ...request, command, rerun: named.map(serviceOf) } };
 }
 
-export const stop = (unlocked: Session, request: LifecycleRequest): Promise<void> =>
-  withLock(unlocked, 'stop', async (session) => {
+export const stop = (unlocked: Session, request: Checkable): Promise<void> =>
+  lockedFor(unlocked, 'stop', request, async (session) => {
     const { observed, selection, intent } = await select(session, request, 'stop');
     const plan = planStop(selection);
-    await check(session, plan, observed, intent);
-    await execute(session, plan, observed);
+    await check(session, plan, observed, intent, request.dryRun);
+    if (!request.dryRun) await execute(session, plan, observed);
   });
 
-export const start = (unlocked: Session, request: LifecycleRequest): Promise<void> =>
-  withLock(unlocked, 'start', async (session) => {
+export const start = (unlocked: Session, request: Checkable): Promise<void> =>
+  lockedFor(unlocked, 'start', request, async (session) => {
     const { observed, selection, intent } = await select(session, request, 'start');
     const workloads = withDependencies(selection.workloads, observed.existing.filter(isWorkload), selection.project);
     const plan = planStart({ ...selection, workloads }, observed.machines.pods);
-    await check(session, plan, observed, intent);
-    await execute(session, plan, observed);
+    await check(session, plan, observed, intent, request.dryRun);
+    if (!request.dryRun) await execute(session, plan, observed);
   });
 
 /**
@@ -119,12 +125,13 @@ function withNewFiles({ report }: Session, source: Source, observed: Observed, w
   }
 }
 
-export const restart = (unlocked: Session, request: LifecycleRequest): Promise<void> =>
-  withLock(unlocked, 'restart', async (session) => {
+export const restart = (unlocked: Session, request: Checkable): Promise<void> =>
+  lockedFor(unlocked, 'restart', request, async (session) => {
     const { observed, source, selection, intent } = await select(session, request, 'restart');
     const time = rfc3339Micro(session.clock.nowMs());
     const plan = planRestart(selection, time);
-    await check(session, plan, observed, intent);
+    await check(session, plan, observed, intent, request.dryRun);
+    if (request.dryRun) return;
     const edited =
       source &&
       withNewFiles(

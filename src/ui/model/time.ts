@@ -22,3 +22,18 @@ export function durationText(ms: number): string {
 
 /** RFC 3339 with whole seconds. */
 export const rfc3339 = (ms: number): string => new Date(ms).toISOString().replace(/\.\d{3}Z$/, 'Z');
+
+/** The date and time in the browser's language and time zone. */
+export const localTime = (time: string): string => new Date(time).toLocaleString();
+
+/** Peers write the times in their messages in UTC. */
+export const withLocalTimes = (text: string): string =>
+  text.replaceAll(/\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{1,9})?Z\b/g, (time) =>
+    Number.isNaN(Date.parse(time)) ? time : localTime(time),
+  );
+
+/** `HH:MM:SS.mmm` in the browser's time zone. A log has too many lines for `toLocaleTimeString`. */
+export function timeOfDay(time: string): string {
+  const date = new Date(time);
+  return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toJSON()?.slice(11, 23) ?? '';
+}

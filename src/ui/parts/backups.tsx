@@ -7,7 +7,7 @@ import { Table, type Column } from './table.js';
 
 const ago = (at: string | undefined) => (at === undefined ? <Dim>none</Dim> : <Ago at={at} />);
 
-const TONES = { Running: 'busy', Succeeded: 'good', Incomplete: 'bad', Failed: 'bad' } as const;
+export const RUN_TONES = { Running: 'busy', Succeeded: 'good', Incomplete: 'bad', Failed: 'bad' } as const;
 
 const COLUMNS: readonly Column<BackupHealth>[] = [
   { title: 'Schedule', width: 'minmax(6rem, 1fr)', cell: ({ name }) => name, by: ({ name }) => name },
@@ -19,7 +19,7 @@ const COLUMNS: readonly Column<BackupHealth>[] = [
       suspended || !lastResult ? (
         <Dim>{suspended ? 'suspended' : 'not run yet'}</Dim>
       ) : (
-        <State tone={TONES[lastResult]}>{lastResult.toLowerCase()}</State>
+        <State tone={RUN_TONES[lastResult]}>{lastResult.toLowerCase()}</State>
       ),
   },
   { title: 'Last good backup', width: 'minmax(9rem, 1fr)', cell: ({ lastGoodTime }) => ago(lastGoodTime) },
@@ -31,6 +31,12 @@ const COLUMNS: readonly Column<BackupHealth>[] = [
   },
 ];
 
+export const NoSchedule = (): JSX.Element => (
+  <p class="card quiet">
+    No backup is scheduled. Set one up with <code>skein backup schedule</code>.
+  </p>
+);
+
 /** Shows nothing to a user who may not see the cluster's status. */
 export function Backups(): JSX.Element | null {
   const schedules = useApp().cluster.state.value?.backups;
@@ -39,9 +45,7 @@ export function Backups(): JSX.Element | null {
     <>
       <h2 class="section">Backups</h2>
       {schedules.length === 0 ? (
-        <p class="card quiet">
-          No backup is scheduled. Set one up with <code>skein backup schedule</code>.
-        </p>
+        <NoSchedule />
       ) : (
         <Table label="Backups" items={schedules} columns={COLUMNS} keyOf={({ name }) => name} empty="" />
       )}

@@ -9,13 +9,14 @@ export function Asked(): JSX.Element | null {
     if (question) dialog.current?.showModal();
   }, [question]);
   if (!question) return null;
-  const { title, text, yes, answer } = question;
+  const { title, text, plan, yes, answer } = question;
   return (
     <dialog ref={dialog} aria-labelledby="question" onClose={() => answer(false)}>
       <h2 id="question">{title}</h2>
       {text.map((line) => (
         <p key={line}>{line}</p>
       ))}
+      {plan ? <pre class="output">{plan}</pre> : undefined}
       <div class="buttons">
         <button type="button" onClick={() => answer(false)}>
           Cancel

@@ -4,6 +4,7 @@ import { useObjects } from '../app.js';
 import { EVENTS } from '../kinds.js';
 import type { Subject } from '../../api/problems/problem.js';
 import { Failure } from './failure.js';
+import { withLocalTimes } from '../model/time.js';
 import { Age } from './small.js';
 
 const lastOf = ({ lastTimestamp, series, eventTime, metadata }: Event): string =>
@@ -24,7 +25,7 @@ export function Events({ of: { kind, namespace, name } }: { readonly of: Subject
           <Age at={lastOf(event)} />
           <strong>{event.reason}</strong>
           <span>
-            {event.message}
+            {withLocalTimes(event.message ?? '')}
             {(event.count ?? 1) > 1 ? <span class="dim"> ({event.count} times)</span> : undefined}
           </span>
         </li>

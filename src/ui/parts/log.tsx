@@ -4,6 +4,7 @@ import { memo } from 'preact/compat';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { useApp } from '../app.js';
 import { spansOf } from '../model/ansi.js';
+import { timeOfDay } from '../model/time.js';
 import { LogMerge, sourceKey, type LogLine, type LogSource } from '../net/log-merge.js';
 
 /** Lines that are drawn together; a block that is full is never drawn again. */
@@ -134,7 +135,7 @@ const Block = memo(
         const { text: name = source.pod, colour = 0 } = names.get(sourceKey(source)) ?? {};
         return (
           <div key={id} class="entry">
-            <time>{time.slice(11, 23)}</time>
+            <time>{timeOfDay(time)}</time>
             {name === '' ? undefined : (
               <span class={`from hue${colour}`} title={source.pod}>
                 {name}

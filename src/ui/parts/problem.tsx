@@ -1,6 +1,7 @@
 /** Problems with their cause and remedy. */
 import type { JSX } from 'preact';
 import type { Problem } from '../../api/problems/problem.js';
+import { withLocalTimes } from '../model/time.js';
 import { placeOf } from '../places.js';
 import { hrefTo } from '../router.js';
 import { LastLogLines } from './last-log-lines.js';
@@ -49,7 +50,7 @@ function Card({ problem, bare }: { readonly problem: Problem; readonly bare: boo
       <p class="way">
         <WithCode text={remedy} />
       </p>
-      {message ? <pre class="said">{message}</pre> : undefined}
+      {message ? <pre class="said">{withLocalTimes(message)}</pre> : undefined}
       {log && pod ? (
         <LastLogLines of={{ namespace: about.namespace, pod, container: log.container }} before={log.previous} />
       ) : undefined}
@@ -69,5 +70,5 @@ const capital = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
 
 /** Text between backticks is a command. */
 const WithCode = ({ text }: { readonly text: string }): JSX.Element => (
-  <>{text.split('`').map((part, i) => (i % 2 === 1 ? <code key={part}>{part}</code> : part))}</>
+  <>{text.split('`').map((part, i) => (i % 2 === 1 ? <code key={part}>{part}</code> : withLocalTimes(part)))}</>
 );

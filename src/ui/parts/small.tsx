@@ -2,7 +2,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useComputed } from '@preact/signals';
 import type { Tone } from '../model/pod-state.js';
-import { durationText } from '../model/time.js';
+import { durationText, localTime } from '../model/time.js';
 import { useApp } from '../app.js';
 
 /** A word with an icon whose shape and colour show its health. */
@@ -19,7 +19,7 @@ export function Age({ at }: { readonly at: string | undefined }): JSX.Element {
   const { nowMs } = useApp();
   const text = useComputed(() => (at === undefined ? '–' : durationText(nowMs.value - Date.parse(at))));
   return (
-    <time dateTime={at} title={at === undefined ? undefined : new Date(at).toLocaleString()}>
+    <time dateTime={at} title={at === undefined ? undefined : localTime(at)}>
       {text}
     </time>
   );
@@ -30,6 +30,8 @@ export const Ago = ({ at }: { readonly at: string }): JSX.Element => (
     <Age at={at} /> ago
   </>
 );
+
+export const LocalTime = ({ at }: { readonly at: string }): JSX.Element => <time dateTime={at}>{localTime(at)}</time>;
 
 /** A link where there is a place for it. */
 export const Link = ({

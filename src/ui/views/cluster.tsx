@@ -63,7 +63,7 @@ function Shown({ state }: { readonly state: ClusterState }): JSX.Element {
       <Protections />
       <h2 class="section">What happened</h2>
       {happenings.value.length === 0 ? (
-        <p class="quiet">Nothing since this page was opened. Kill an agent and look.</p>
+        <p class="quiet">Nothing has changed since this page was opened.</p>
       ) : (
         <ol class="events plain" aria-live="polite">
           {happenings.value.map(({ id, at, text }) => (
@@ -103,7 +103,11 @@ function columnsOf({ parts, missing }: ClusterState): readonly Column<Peer>[] {
           <State tone="good">{parts.length > 1 ? `in partition ${partOf(name) + 1}` : 'here'}</State>
         ),
     },
-    { title: 'Does', width: 'minmax(20rem, 3fr)', cell: ({ name }) => rolesOf(name) || <Dim>stands by</Dim> },
+    {
+      title: 'Does',
+      width: 'minmax(20rem, 3fr)',
+      cell: ({ name }) => (lost.has(name) ? <Dim>takes no part</Dim> : rolesOf(name) || <Dim>stands by</Dim>),
+    },
     {
       title: 'API',
       width: 'minmax(9rem, 1fr)',

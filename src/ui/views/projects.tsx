@@ -20,6 +20,10 @@ import { placeOf } from '../places.js';
 import { useProblems } from '../problems.js';
 import { logSourcesOf, useSteady } from './pod.js';
 import { POD_COLUMNS, podHref } from './pods.js';
+import { ProjectBackups } from './project/backups.js';
+import { CommandButtons, CommandOutput, useCommands } from './project/commands.js';
+import { ProjectVariables } from './project/variables.js';
+import { ProjectVersions } from './project/versions.js';
 import { useVolumes, VolumeTable } from './volumes.js';
 
 interface Named {
@@ -57,8 +61,14 @@ const SERVICE_COLUMNS: readonly Column<Component>[] = [
   },
 ];
 
-export function ProjectPage({ namespace, project }: Named): JSX.Element {
+/** The key keeps one project's output and revealed variables from the page of the next. */
+export const ProjectPage = (named: Named): JSX.Element => (
+  <Project key={`${named.namespace}/${named.project}`} {...named} />
+);
+
+function Project({ namespace, project }: Named): JSX.Element {
   const { applications, complete, failure } = useApplications(namespace);
+  const commands = useCommands(namespace);
   const allPods = useObjects(PODS, { namespace }).all.value;
   const pods = allPods.filter(({ metadata }) => metadata.labels?.[PROJECT_LABEL] === project);
   const found = applications.find((one) => one.project === project);
@@ -80,7 +90,13 @@ export function ProjectPage({ namespace, project }: Named): JSX.Element {
     );
   const { name, state, tone, ready, wanted, addresses, components } = found;
   return (
-    <Detail up={up} name={name} state={{ text: state, tone }}>
+    <Detail
+      up={up}
+      name={name}
+      state={{ text: state, tone }}
+      actions={<CommandButtons of={found} commands={commands} />}
+    >
+      <CommandOutput commands={commands} />
       <Problems items={problems} />
       <Facts
         of={[
@@ -122,6 +138,9 @@ export function ProjectPage({ namespace, project }: Named): JSX.Element {
           },
           { id: 'volumes', title: 'Volumes', show: () => <ProjectVolumes namespace={namespace} project={project} /> },
           { id: 'log', title: 'Log', show: () => <ProjectLog pods={pods} /> },
+          { id: 'variables', title: 'Variables', show: () => <ProjectVariables of={found} /> },
+          { id: 'versions', title: 'Versions', show: () => <ProjectVersions key={commands.ended} of={found} /> },
+          { id: 'backups', title: 'Backups', show: () => <ProjectBackups namespace={namespace} /> },
         ]}
       />
     </Detail>

@@ -12,6 +12,7 @@ import { pathOf } from '../model/kinds.js';
 import { durationText } from '../model/time.js';
 import type { Collection } from '../net/collection.js';
 import { Backups } from '../parts/backups.js';
+import { withLocalTimes } from '../model/time.js';
 import { Detail, Missing } from '../parts/detail.js';
 import { Events } from '../parts/events.js';
 import { Failure } from '../parts/failure.js';
@@ -169,7 +170,12 @@ export function VolumePage({ namespace, name }: { readonly namespace: string; re
           ['Volume', row.volume && <a href={volumeHref(row)}>{row.volume}</a>],
         ]}
       />
-      <Facts of={(claim?.status?.conditions ?? []).map(({ type, reason = type, message }) => [reason, message])} />
+      <Facts
+        of={(claim?.status?.conditions ?? []).map(({ type, reason = type, message = '' }) => [
+          reason,
+          withLocalTimes(message),
+        ])}
+      />
       <Tabs
         label="About the volume"
         tabs={[

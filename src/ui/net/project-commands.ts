@@ -1,0 +1,29 @@
+/** Has the peer run a command on a Compose project, as the user who signed in. */
+import { PROJECTS_PATH, type ProjectMessage, type ProjectRequest } from '../../api/skein/project-commands.js';
+import type { Api } from './api.js';
+import { eachLine } from './json-lines.js';
+
+/** Resolves with whether the command has succeeded. Rejects if it was refused, or if its result is unknown. */
+export async function runCommand(
+  api: Api,
+  { namespace, project, command, isDryRun }: ProjectRequest,
+  onMessage: (message: ProjectMessage) => void,
+): Promise<boolean> {
+  const path = [PROJECTS_PATH, ...[namespace, project, command].map(encodeURIComponent)].join('/');
+  const response = await api.request(isDryRun ? `${path}?dryRun=true` : path, { method: 'POST' });
+  let ok: boolean | undefined;
+  const cause = await eachLine(response, (line) => {
+    const message = JSON.parse(line) as ProjectMessage;
+    if (message.type === 'end') ok = message.ok;
+    else onMessage(message);
+  }).catch((error: unknown) => error);
+  if (ok !== undefined) return ok;
+  throw new Error('The connection to the peer was lost, so the command may not have finished.', { cause });
+}
+
+/** Resolves with all messages of a command that changes nothing, or rejects with its failure. */
+export async function askCommand(api: Api, request: Omit<ProjectRequest, 'isDryRun'>): Promise<ProjectMessage[]> {
+  const messages: ProjectMessage[] = [];
+  if (await runCommand(api, { ...request, isDryRun: true }, (one) => messages.push(one))) return messages;
+  throw new Error(messages.flatMap((one) => (one.type === 'failure' ? one.text.trimEnd() : [])).join('\n'));
+}

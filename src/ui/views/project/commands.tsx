@@ -1,0 +1,108 @@
+/** The buttons that restart, stop, start and roll back a project, and the output of these commands. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { ProjectMessage } from '../../../api/skein/project-commands.js';
+import type { Application } from '../../../api/summaries/applications.js';
+import { useApp } from '../../app.js';
+import { DEPLOYMENTS } from '../../kinds.js';
+import { withLocalTimes } from '../../model/time.js';
+import { askCommand, runCommand } from '../../net/project-commands.js';
+import { State } from '../../parts/small.js';
+import { useAllowed } from '../../parts/use-allowed.js';
+
+const ACTIONS = {
+  restart: ['Restart', 'Its services get new containers with the settings that are deployed. Volumes are kept.'],
+  stop: ['Stop', 'Its containers are removed, and it does not answer until you start it. Volumes are kept.'],
+  start: ['Start', 'Its stopped services start in the order of their dependencies.'],
+  rollback: ['Roll back', 'This is what would change:'],
+} as const;
+type Action = keyof typeof ACTIONS;
+
+const TONES = { checking: 'busy', running: 'busy', done: 'good', failed: 'bad' } as const;
+
+interface Run {
+  readonly action: Action;
+  readonly state: keyof typeof TONES;
+  readonly output: string;
+}
+
+export interface Commands {
+  readonly run: Run | undefined;
+  /** Counts the commands that have ended, so that what they change can be read again. */
+  readonly ended: number;
+  readonly begin: (action: Action, project: string) => Promise<void>;
+  readonly dismiss: () => void;
+}
+
+const textOf = (message: ProjectMessage) => ('text' in message ? withLocalTimes(message.text) : '');
+
+/** A command is first checked by a dry run, whose plan and warnings the user confirms. */
+export function useCommands(namespace: string): Commands {
+  const { api, dialogue } = useApp();
+  const [run, setRun] = useState<Run>();
+  const [ended, setEnded] = useState(0);
+  async function begin(action: Action, project: string): Promise<void> {
+    const [label, effect] = ACTIONS[action];
+    const request = { namespace, project, command: action };
+    let output = '';
+    const show = (state: Run['state'], more = '') => setRun({ action, state, output: (output += more) });
+    try {
+      show('checking');
+      const plan = (await askCommand(api, request)).map(textOf).join('');
+      setRun(undefined);
+      if (!(await dialogue.ask(`${label} ${project}?`, [effect], label, plan))) return;
+      show('running');
+      const ok = await runCommand(api, { ...request, isDryRun: false }, (one) => show('running', textOf(one)));
+      show(ok ? 'done' : 'failed');
+    } catch (error) {
+      show('failed', error instanceof Error ? error.message : String(error));
+    }
+    setEnded((count) => count + 1);
+  }
+  return { run, ended, begin, dismiss: () => setRun(undefined) };
+}
+
+const isBusy = (run: Run | undefined) => run !== undefined && TONES[run.state] === 'busy';
+
+export function CommandButtons({
+  of: { namespace, name, components },
+  commands: { run, begin },
+}: {
+  readonly of: Application;
+  readonly commands: Commands;
+}): JSX.Element | null {
+  if (!useAllowed('patch', DEPLOYMENTS, namespace)) return null;
+  const isRunning = components.some(({ tone }) => tone !== 'idle');
+  const offered: Action[] = [
+    ...(components.some(({ tone }) => tone !== 'good') ? (['start'] as const) : []),
+    ...(isRunning ? (['restart', 'stop'] as const) : []),
+    'rollback',
+  ];
+  return (
+    <>
+      {offered.map((action) => (
+        <button key={action} type="button" disabled={isBusy(run)} onClick={() => void begin(action, name)}>
+          {ACTIONS[action][0]}
+        </button>
+      ))}
+    </>
+  );
+}
+
+export function CommandOutput({ commands: { run, dismiss } }: { readonly commands: Commands }): JSX.Element | null {
+  if (!run) return null;
+  return (
+    <section class="card report" aria-label="Command" aria-live="polite">
+      <div class="bar">
+        <h2>{ACTIONS[run.action][0]}</h2>
+        <State tone={TONES[run.state]}>{run.state}</State>
+        {isBusy(run) ? undefined : (
+          <button type="button" class="end" onClick={dismiss}>
+            Close
+          </button>
+        )}
+      </div>
+      {run.output ? <pre class="output">{run.output}</pre> : undefined}
+    </section>
+  );
+}

@@ -1,0 +1,162 @@
+/** A Compose project is operated from its page in Chromium, on one host with real containers. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import type { Page } from 'playwright-core';
+import { eventually } from '../support/eventually.js';
+import { sftpServer, type BackupServer } from '../e2e/harness/backup-servers.js';
+import { assertAccessible, Browser, chromiumProgram } from '../e2e/harness/browser.js';
+import { useCluster } from '../e2e/harness/cluster.js';
+import { must } from '../e2e/harness/command.js';
+import { useProject } from '../e2e/harness/compose.js';
+import { eachGoesOn } from '../e2e/harness/steps.js';
+
+const PATIENCE_MS = 120_000;
+/** Its offset from UTC is not a whole number of hours. */
+const ZONE = 'Asia/Kathmandu';
+
+const blog = (image: string, title: string) => `name: my_blog
+services:
+  web:
+    image: ${image}
+    command: sh -c 'echo serving; exec httpd -f -h /site'
+    environment: { TITLE: ${title}, DATABASE_URL: 'postgres://blog:<b>sécret@db' }
+    ports: ['8080:80']
+    volumes: [site:/site]
+    stop_grace_period: 1s
+volumes: {site: {x-skein: {size: 64m}}}
+`;
+
+describe("a project's page", function () {
+  this.timeout(2 * PATIENCE_MS);
+  const cluster = useCluster(1);
+  const project = useProject(cluster);
+  eachGoesOn();
+  let browser: Browser;
+  let server: BackupServer | undefined;
+  let page: Page;
+  let errors: string[];
+
+  const cli = (...words: string[]) => {
+    const { program, args, env } = cluster.agent(1).skein(...words, '--data-dir', cluster.agent(1).dataDir);
+    return must(program, args, { env, timeoutMs: PATIENCE_MS });
+  };
+  const kubectl = (line: string) => cluster.kubectlMust(1, ['-n', 'my-blog', ...line.split(' ')]);
+  const podUids = () => kubectl('get pods -o jsonpath={.items[*].metadata.uid}');
+  const inWeb = async (script: string, namespace = 'my-blog') => {
+    const words = ['-n', namespace, 'exec', 'web-0', '--', 'sh', '-c', `${script}; echo`];
+    return (await eventually('the service runs', PATIENCE_MS, () => cluster.kubectlMust(1, words))).value.trim();
+  };
+  const tab = (name: string) => page.getByRole('tab', { name }).click();
+  const button = (name: string) => page.getByRole('main').getByRole('button', { name, exact: true }).first();
+  const confirm = (name: string) => page.getByRole('dialog').getByRole('button', { name, exact: true }).click();
+  const output = () => page.getByRole('region', { name: 'Command' });
+  async function run(name: string): Promise<void> {
+    await button(name).click();
+    await confirm(name);
+    await output().getByText('done', { exact: true }).waitFor();
+  }
+
+  before(async () => {
+    await project.write({ 'compose.yaml': blog('busybox:skein', 'first') });
+    await project.must('up');
+    browser = await Browser.open(chromiumProgram() ?? assert.fail('this test needs Chromium'));
+    ({ page, errors } = await browser.page({ timezoneId: ZONE, locale: 'en-GB' }));
+    page.setDefaultTimeout(PATIENCE_MS);
+    await page.goto((await cli('ui', '--no-open')).trim());
+    await page.getByRole('link', { name: 'my_blog', exact: true }).click();
+  });
+  after(async () => {
+    await browser?.close();
+    await server?.stop();
+  });
+
+  it('restarts, stops and starts it, each only after a confirmation', async () => {
+    const before = await podUids();
+    await button('Stop').click();
+    await confirm('Cancel');
+    assert.equal(await podUids(), before);
+    await run('Restart');
+    assert.notEqual(await podUids(), before);
+    await run('Stop');
+    assert.equal(await podUids(), '');
+    await assertAccessible(page, 'a stopped project');
+    await run('Start');
+    assert.equal(await inWeb('echo $TITLE'), 'first');
+  });
+
+  it('shows the plan of a rollback or its refusal, and the versions in local time', async () => {
+    await button('Roll back').click();
+    await output().getByText('no earlier version of the project my_blog').waitFor();
+    await project.write({ 'compose.yaml': blog('busybox:1.36', 'second') });
+    await project.must('up');
+    await tab('Versions');
+    const deployed = page.getByRole('listitem').filter({ hasText: 'deployed' });
+    await deployed.getByText('busybox:1.36').waitFor();
+    const time = deployed.locator('time').first();
+    const instant = new Date((await time.getAttribute('datetime')) ?? '');
+    assert.equal(await time.innerText(), instant.toLocaleString('en-GB', { timeZone: ZONE }));
+    await button('Roll back').click();
+    await page.getByRole('dialog').getByText('~ variable TITLE').waitFor();
+    await assertAccessible(page, 'the plan of a rollback');
+    await confirm('Roll back');
+    await deployed.getByText('busybox:skein').waitFor();
+    assert.equal(await inWeb('echo $TITLE'), 'first');
+    await assertAccessible(page, 'the versions of a project');
+    await button('Close').click();
+  });
+
+  it('hides each variable until it is asked for', async () => {
+    await tab('Variables');
+    await button('Show TITLE').click();
+    await page.getByText('first', { exact: true }).waitFor();
+    assert.doesNotMatch(await page.content(), /sécret/);
+    await assertAccessible(page, 'the variables of a project');
+    await button('Show DATABASE_URL').click();
+    await page.getByText('postgres://blog:<b>sécret@db').waitFor();
+  });
+
+  it('offers a viewer no command, variable, version or backup', async () => {
+    await kubectl('create serviceaccount viewer');
+    await kubectl('create rolebinding viewer --clusterrole=view --serviceaccount=my-blog:viewer');
+    const token = (await kubectl('create token viewer')).trim();
+    const { page: viewer } = await browser.page();
+    await viewer.goto(new URL(`/ui/#token=${token}&/projects/my-blog/my-blog`, page.url()).href);
+    for (const name of ['Variables', 'Versions', 'Backups']) {
+      await viewer.getByRole('tab', { name }).click();
+      await viewer.getByRole('tabpanel', { name }).getByText('You may not see or do this.').waitFor();
+    }
+    assert.equal(await viewer.getByRole('button', { name: /Restart|Stop|Roll back/ }).count(), 0);
+    await viewer.context().close();
+  });
+
+  it('backs it up, restores a copy, and replaces its data', async () => {
+    await tab('Backups');
+    await page.getByText('No backup is scheduled.').waitFor();
+    const [, address] = /src (\S+)/.exec(await must('ip', ['route', 'get', cluster.lab.address(1)])) ?? [];
+    server = await sftpServer(join(project.directory, 'server'), address);
+    await cli('backup', 'schedule', '--to', server.place.url, ...server.flags, '--trial-cron', 'never');
+    await inWeb('echo saved >/site/post');
+    await button('Back up now').click();
+    await page.getByRole('list', { name: 'Backups of default' }).getByRole('listitem').nth(1).waitFor();
+    await inWeb('echo spoiled >/site/post');
+    const finished = page.getByRole('region', { name: /^Restore / }).getByText('done', { exact: true });
+    await button('Restore a copy').click();
+    await confirm('Restore a copy');
+    await finished.waitFor();
+    assert.deepEqual(
+      [await inWeb('cat /site/post', 'my-blog-copy'), await inWeb('cat /site/post')],
+      ['saved', 'spoiled'],
+    );
+    await button('Replace the data').click();
+    await page.getByRole('dialog').waitFor();
+    await assertAccessible(page, 'the question before a restore');
+    await confirm('Replace the data');
+    await finished.nth(1).waitFor();
+    assert.equal(await inWeb('cat /site/post'), 'saved');
+    await assertAccessible(page, 'the backups of a project');
+    await page.setViewportSize({ width: 390, height: 800 });
+    await assertAccessible(page, 'the backups of a project on a phone');
+    assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 390, 'nothing sticks out');
+    assert.deepEqual(errors, []);
+  });
+});
