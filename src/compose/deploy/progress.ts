@@ -62,7 +62,7 @@ export function rejectionText({ spec, status }: Pod): string {
   return `${text}; start the agent of ${spec?.nodeName} with --allowed-unsafe-sysctls ${names}, and those of all machines that its placement allows`;
 }
 
-function exitText(pod: Pod | undefined): string {
+export function exitText(pod: Pod | undefined): string {
   const exit = pod && exitOf(pod);
   if (!exit) return pod ? rejectionText(pod) : 'it failed';
   return exit.reason === 'OOMKilled'

@@ -15,7 +15,7 @@ import { recordHomes } from './machines.js';
 import type { Observed } from './observe.js';
 import { trimExtensions } from './one-off-policies.js';
 import { operationsOf, type Operation, type Plan, type Step } from './plan.js';
-import { ProgressJudge, restartsOf, statusOf, type Progress, type Stage } from './progress.js';
+import { exitText, ProgressJudge, restartsOf, statusOf, type Progress, type Stage } from './progress.js';
 import { isClaim, POLL_MS, type ProjectClient } from './project-client.js';
 import type { Session } from './session.js';
 
@@ -38,6 +38,8 @@ export class Rollout {
   private readonly judges = new Map<string, ProgressJudge>();
   private readonly progress = new Map<string, Progress>();
   private readonly finished = new Set<string>();
+  private readonly crashesShown = new Set<string>();
+  private readonly logsRead = new Set<string>();
   private readonly said = new Map<string, string>();
   private readonly unaddressedSinceMs = new Map<string, number>();
   private readonly client: ProjectClient;
@@ -199,6 +201,27 @@ export class Rollout {
     }
     this.progress.set(name, progress.stage === 'finished' ? { ...progress, stage: 'done' } : progress);
     this.say(name, progress.text);
+    if (progress.pod) await this.showCrash(name, progress.pod);
+  }
+
+  /** The restarts that a service is allowed take minutes, so the log of its first crash is shown at once. */
+  private async showCrash(name: string, pod: Stored<Pod>): Promise<void> {
+    const { state, lastState, restartCount } = statusOf(pod) ?? {};
+    const exit = state?.terminated ?? lastState?.terminated;
+    const attempt = `${pod.metadata.uid} ${restartCount} ${state?.terminated === undefined}`;
+    if (!exit?.exitCode || this.crashesShown.has(name) || this.logsRead.has(attempt)) return;
+    this.logsRead.add(attempt);
+    const lines = await this.logOf(pod, state?.terminated === undefined);
+    if (lines.length === 0) return;
+    this.crashesShown.add(name);
+    const head = `${name}: ${exitText(pod)}, and may still recover. The end of its log:`;
+    this.session.report.progress(`${[head, ...lines].map(printable).join('\n    ')}\n`);
+  }
+
+  private async logOf(pod: Stored<Pod>, isPrevious: boolean): Promise<string[]> {
+    const status = statusOf(pod);
+    const log = status ? await this.client.logTail(pod.metadata.name, status.name, isPrevious) : '';
+    return log.split('\n').flatMap((line) => (line ? `| ${line}` : []));
   }
 
   /**
@@ -234,16 +257,8 @@ export class Rollout {
             : kind !== 'Pod' && of.startsWith(workload.metadata.name ?? ''),
       )
       .map(({ reason, message = '' }) => `${reason}: ${message.trim()}`);
-    const status = pod && statusOf(pod);
-    const isBetweenRuns = status?.state?.waiting !== undefined;
-    const log = pod && status ? await this.client.logTail(pod.metadata.name, status.name, isBetweenRuns) : '';
-    const lines = [
-      ...[...new Set(events)].slice(-3),
-      ...log
-        .split('\n')
-        .filter(Boolean)
-        .map((line) => `| ${line}`),
-    ];
+    const log = pod ? await this.logOf(pod, statusOf(pod)?.state?.waiting !== undefined) : [];
+    const lines = [...[...new Set(events)].slice(-3), ...log];
     return new DeployError([`${name}: ${text}`, ...lines].map(printable).join('\n    '));
   }
 

@@ -4,9 +4,12 @@
  */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { parse } from 'yaml';
+import { systemClock } from '../../../src/base/clock.js';
+import { HttpConnection } from '../../../src/client/http-connection.js';
 import { startAgents } from '../../conformance/clusters/agents.js';
 import type { Cluster } from '../../conformance/clusters/cluster.js';
 import type { Json } from '../../conformance/framework/http.js';
@@ -65,6 +68,44 @@ describe('the operation of a Compose project', function () {
     assert.notEqual(await must('ps -q --status running my_web'), before);
     assert.equal(await must('ps -q worker'), other);
     assert.match((await cli('restart nobody')).err, /nobody is not deployed; these are: my-web, worker/);
+  });
+
+  it("runs the dashboard's commands with the rights of their caller", async () => {
+    const post = (path: string, body: object) => cluster.api.call('POST', path, { body });
+    const [accounts, rbac] = ['/api/v1/namespaces/shop/serviceaccounts', '/apis/rbac.authorization.k8s.io/v1'];
+    const grant = (name: string) =>
+      post(`${rbac}/namespaces/shop/rolebindings`, {
+        metadata: { name },
+        subjects: [{ kind: 'ServiceAccount', name: 'user', namespace: 'shop' }],
+        roleRef: { kind: 'ClusterRole', name },
+      });
+    await post(accounts, { metadata: { name: 'user' } });
+    const { token } = (await post(`${accounts}/user/token`, { spec: {} })).status;
+    const [{ cluster: peer }] = parse(readFileSync(cluster.kubeconfigs[0] ?? '', 'utf8')).clusters;
+    const ca = Buffer.from(peer['certificate-authority-data'], 'base64').toString();
+    const connection = new HttpConnection({ clock: systemClock }, { server: peer.server, ca, token });
+    const ask = async (command: string, more = {}) =>
+      String(
+        (await connection.request({ method: 'POST', path: `/skein/v1/projects/shop/shop/${command}`, ...more })).body,
+      );
+    try {
+      await assert.rejects(ask('stop'), { code: 403 });
+      const rules = [{ apiGroups: ['apps'], resources: ['deployments'], verbs: ['patch'] }];
+      await post(`${rbac}/clusterroles`, { metadata: { name: 'patch' }, rules });
+      await grant('patch');
+      assert.match(await until(() => ask('stop')), /is forbidden.*shop:user[^]*"ok":false/);
+      await grant('edit');
+      assert.match(await until(() => ask('versions')), /"isDeployed":true.*"name":"worker","images":\["app/);
+      const headers = { 'Impersonate-User': 'system:serviceaccount:shop:user' };
+      await assert.rejects(ask('stop', { headers }), /cannot impersonate a user/);
+      assert.match(await ask('stop', { query: { dryRun: true } }), /"ok":true/);
+      assert.notEqual(await must('ps -q --status running worker'), '');
+      assert.match(await ask('stop'), /worker: stopped[^]*"ok":true/);
+      assert.equal(await must('ps -q --status running'), '');
+      assert.match(await ask('start'), /worker: 1\/1 ready[^]*"ok":true/);
+    } finally {
+      connection.close();
+    }
   });
 
   it('gives a service its whole command, and keeps meaning a pod of the same name', async () => {
@@ -137,5 +178,15 @@ describe('the operation of a Compose project', function () {
     assert.match((await cli('rollback')).err, /needs the volume data, which has been deleted.*\nNothing was changed/);
     await must('down');
     assert.deepEqual(await names('secrets'), []);
+  });
+
+  it('shows the log of a new service at its first crash, while it still waits', async () => {
+    write({ db: { ...service, command: ['sh', '-c', 'echo no password is set; exit 1'], deploy: {} } });
+    let [shown, passedMs] = ['', 0];
+    const clock = Object.assign(Object.create(systemClock), { monotonicMs: () => passedMs });
+    const running = cli('up', { clock, onOutput: (text) => (shown += text) });
+    const log = /db: it exited with 1, and may still recover.*\n +\| no password is set\n/;
+    await until(() => log.test(shown)).finally(() => (passedMs = Infinity));
+    assert.match((await running).err, /db: timed out/);
   });
 });

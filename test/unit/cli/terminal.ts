@@ -14,6 +14,7 @@ export interface TerminalOptions {
   readonly homeDir?: string;
   readonly stdin?: string;
   readonly clock?: Clock;
+  readonly onOutput?: (text: string) => void;
   readonly onInterrupt?: CliContext['onInterrupt'];
 }
 
@@ -25,6 +26,7 @@ export async function skein(args: readonly string[], options: TerminalOptions = 
   const sink = (add: (text: string) => void) => ({
     write: (text: string | Buffer) => {
       add(text.toString());
+      options.onOutput?.(text.toString());
       return true;
     },
     once: () => undefined,
