@@ -4,6 +4,7 @@
  */
 import type { Manifest } from '../../api/backups/catalog.js';
 import { claimClassifier, isOf, objectsOf, type StoredObject } from '../../api/backups/contents.js';
+import { HeldWorkloads } from '../../api/backups/held-workloads.js';
 import { BACKUPSCHEDULES, type BackupSchedule, type RestoredClaim } from '../../api/backups/resources.js';
 import { unboundClaim } from '../../api/backups/restored-claims.js';
 import { controllerOf, keyOf, type KubeObject } from '../../api/object.js';
@@ -37,6 +38,7 @@ export class NewMachines {
   readonly claims: RestoredClaim[] = [];
   readonly missing: string[] = [];
   readonly schedules: string[] = [];
+  readonly workloads: HeldWorkloads;
   private readonly dataOf;
   private readonly saved;
   private readonly ownVolumes;
@@ -48,7 +50,9 @@ export class NewMachines {
     manifest: Manifest,
     private readonly restore: string,
     private readonly newUid: () => string,
+    moves: ReadonlyMap<string, string> = new Map(),
   ) {
+    this.workloads = new HeldWorkloads(manifest.paths ?? [], moves);
     const volumes = objectsOf<PersistentVolume>(context, PERSISTENTVOLUMES);
     const contents = objectsOf<VolumeSnapshotContent>(context, VOLUMESNAPSHOTCONTENTS);
     const nameOf = ({ metadata }: KubeObject) => metadata.name ?? '';
@@ -65,14 +69,17 @@ export class NewMachines {
     const { name = '', namespace } = object.metadata;
     const unless = (isGone: boolean) => (isGone ? undefined : object);
     if (OF_MACHINES.has(`${stored.group}/${stored.resource}`)) return undefined;
-    if (isOf(stored, PODS)) return unscheduled(object as Pod);
+    if (isOf(stored, PODS)) {
+      const pod = unscheduled(object as Pod);
+      return pod && this.workloads.rewrite({ ...stored, object: pod });
+    }
     if (isOf(stored, PERSISTENTVOLUMECLAIMS)) return this.claim(object as PersistentVolumeClaim);
     if (isOf(stored, PERSISTENTVOLUMES)) return unless(this.ownVolumes.has(name));
     if (isOf(stored, LEASES)) return unless(namespace === 'kube-node-lease' || this.leases.has(keyOf(object)));
     if (isOf(stored, VOLUMESNAPSHOTCONTENTS)) return unless(this.ownSnapshots.has(name));
     if (isOf(stored, VOLUMESNAPSHOTS))
       return unless(this.ownSnapshots.has((object as VolumeSnapshot).status?.boundVolumeSnapshotContentName ?? ''));
-    return isOf(stored, BACKUPSCHEDULES) ? this.suspended(object as BackupSchedule) : object;
+    return isOf(stored, BACKUPSCHEDULES) ? this.suspended(object as BackupSchedule) : this.workloads.rewrite(stored);
   }
 
   private claim(claim: PersistentVolumeClaim): PersistentVolumeClaim | undefined {
@@ -87,7 +94,8 @@ export class NewMachines {
     const [uid, { namespace = '', name = '' }] = [this.newUid(), claim.metadata];
     const volume = this.saved.get(keyOf(claim));
     if (volume) {
-      const { node, snapshot, file, bytes, sha256 } = volume;
+      const { snapshot, file, bytes, sha256 } = volume;
+      const node = this.workloads.renamed(volume.node);
       this.claims.push({ namespace, name, uid, node, part: { snapshot, file, bytes, sha256 } });
     } else if (data === 'saved') this.missing.push(keyOf(claim));
     return unboundClaim(

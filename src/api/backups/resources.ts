@@ -186,16 +186,30 @@ export interface Replaced {
   readonly paths: readonly SavedPath[];
   /** The paths that have been replaced, by their `claim`. */
   readonly loaded: readonly string[];
-  /** The workloads, each with the merge patch that starts it again. */
-  readonly stopped: readonly {
-    readonly resource: string;
-    readonly name: string;
-    readonly uid: string;
-    readonly start: string;
-  }[];
+  readonly stopped: readonly StoppedWorkload[];
 }
 
+export interface StoppedWorkload {
+  readonly resource: string;
+  readonly name: string;
+  readonly uid: string;
+  /** The merge patch that starts it again. */
+  readonly start: string;
+}
+
+export interface HeldWorkload extends StoppedWorkload {
+  readonly namespace: string;
+  /** The paths that it waits for, by their `claim`. */
+  readonly paths: readonly string[];
+}
+
+/** `true` on the restore of a whole cluster: the path is left as it is, and its workloads start. */
+export const skipPathAnnotation = ({ claim }: SavedPath): string => `${BACKUP_GROUP}/skip-${claim}`;
+
 export interface BackupRestoreStatus {
+  /** In the restore of a whole cluster: the paths that lack their files, and the workloads that wait for them. */
+  readonly pendingPaths?: readonly SavedPath[];
+  readonly held?: readonly HeldWorkload[];
   readonly replaced?: Replaced;
   /** How many paths of machines have got their files. */
   readonly restoredPaths?: number;

@@ -27,7 +27,7 @@ const SYSTEM_PATHS = [
   '/var/lib/kubelet',
 ];
 
-function holdsData(volume: Volume): boolean {
+export function holdsData(volume: Volume): boolean {
   const path = hostPathOf(volume);
   return path === undefined || !(path.endsWith('.sock') || SYSTEM_PATHS.some((one) => isWithin(path, one)));
 }

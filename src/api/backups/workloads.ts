@@ -1,6 +1,7 @@
 /** The objects that run pods, how each is stopped, and what its pods use outside their namespace. Pure. */
 import { posix } from 'node:path';
 import type { KubeObject } from '../object.js';
+import type { Job } from '../types/batch-v1.js';
 import type { Container, PodSpec, PodTemplateSpec, Volume } from '../types/core-v1.js';
 
 /** A node label that no node has, and a scheduling gate. */
@@ -24,6 +25,12 @@ export function podOf(kind: string, object: KubeObject): PodTemplateSpec | undef
   if (kind === 'batch/cronjobs') return spec?.jobTemplate?.spec?.template;
   return WITH_TEMPLATE.includes(kind) ? spec?.template : undefined;
 }
+
+export const hasJobEnded = (kind: string, object: KubeObject): boolean =>
+  kind === 'batch/jobs' &&
+  ((object as Job).status?.conditions ?? []).some(
+    ({ type, status }) => ['Complete', 'Failed'].includes(type) && status === 'True',
+  );
 
 /** Two merge patches, of which the second undoes the first. */
 export interface Switch {

@@ -1,12 +1,18 @@
 /** Volumes without a current copy, and backups that fail or are overdue. Pure. */
-import { BACKUPRESTORES, BACKUPSCHEDULES, isFinished } from '../backups/resources.js';
+import {
+  BACKUPRESTORES,
+  BACKUPSCHEDULES,
+  isFinished,
+  skipPathAnnotation,
+  type BackupRestore,
+} from '../backups/resources.js';
 import { scheduleWarnings, unacceptedBy, unsavedText } from '../backups/summary.js';
 import { isReady } from '../readiness.js';
 import { CONFIGMAPS, LEASES, NODES, PERSISTENTVOLUMES } from '../resource.js';
 import { SALVAGE_NOTE } from '../skein/salvage.js';
 import { writeLeaseName } from '../storage/claims.js';
 import { copyStateOf } from '../storage/current-copies.js';
-import { someOf } from './text.js';
+import { oneLine, someOf } from './text.js';
 import { CLUSTER, MINUTE_MS, problem, subjectOf, type Problem, type World } from './problem.js';
 
 /** The time that a new copy may take. */
@@ -40,7 +46,7 @@ export function copyProblems({ list, missing }: World): Problem[] {
       remedy: 'Bring the other machines back, or add one that has room for the volume.',
       ...(isLost && {
         cause: `Node ${state.writer} had its only copy, and is not in the cluster any more.`,
-        remedy: 'Restore the claim from a backup, or delete it.',
+        remedy: `Restore the claim with \`skein backup restore ${namespace}/${name} --replace\`, or delete it.`,
       }),
       severity: 'critical',
       afterMs: COPY_MS,
@@ -62,7 +68,7 @@ export function backupProblems({ list, nowMs }: World): Problem[] {
         remedy: `Run \`skein backup schedule ${schedule.metadata.name} --resume\`.`,
         isSilent: true,
       });
-    const { lastRun, lastGoodTime = 'never' } = schedule.status ?? {};
+    const { lastRun, lastTrial, lastGoodTime = 'never' } = schedule.status ?? {};
     const texts = scheduleWarnings(schedule, nowMs);
     if (lastRun?.result === 'Running') {
       // A new attempt does not end the problem; its success does.
@@ -71,13 +77,15 @@ export function backupProblems({ list, nowMs }: World): Problem[] {
         texts.push(`the backup that began at ${lastRun.startTime} has not finished`);
     }
     if (texts.length === 0) return [];
+    const isTrialBad = lastTrial?.result === 'Failed' || Boolean(lastTrial?.warnings);
+    const again = `skein backup run ${schedule.metadata.name}${isTrialBad && texts.length === 1 ? ' --trial' : ''}`;
     return problem({
       rule: 'BackupProblem',
       about: subjectOf('BackupSchedule', schedule),
       group: 'backups',
       summary: 'is overdue or failing',
       cause: `Last complete backup: ${lastGoodTime}; ${texts.join('; ')}`,
-      remedy: 'Check the target and the Events of the schedule.',
+      remedy: `Check the target and the Events of the schedule. Then run \`${again}\`.`,
       severity: 'critical',
     });
   });
@@ -100,6 +108,14 @@ export const unsavedProblems = ({ list }: World): Problem[] =>
     });
   });
 
+function restoreRemedy({ metadata, status }: BackupRestore): string {
+  const [path] = status?.pendingPaths ?? [];
+  if (status?.phase === 'WaitingForNodes') return 'Join the other machines.';
+  if (!path) return 'Wait for it. If it makes no progress, check the target.';
+  const command = `kubectl annotate backuprestore ${metadata.name} ${skipPathAnnotation(path)}=true`;
+  return `It needs a machine named ${path.node} on which ${oneLine(path.path, 80)} is missing or empty. To start without the saved files: \`${command}\`.`;
+}
+
 export const restoreProblems = ({ list }: World): Problem[] =>
   list(BACKUPRESTORES)
     .filter((restore) => !isFinished(restore))
@@ -110,7 +126,7 @@ export const restoreProblems = ({ list }: World): Problem[] =>
         severity: 'warning',
         summary: 'is not finished',
         cause: restore.status?.message ?? 'It is starting.',
-        remedy: 'Wait for it. If it makes no progress, check the target.',
+        remedy: restoreRemedy(restore),
         isSilent: true,
       }),
     );

@@ -2,6 +2,7 @@
 import type { Command } from 'commander';
 import { restoreWarning } from '../../api/backups/catalog.js';
 import { unsavedText } from '../../api/backups/summary.js';
+import { dns1123Subdomain } from '../../api/names.js';
 import { someOf } from '../../api/problems/text.js';
 import type { Restored } from '../../admin/offline/restore.js';
 import { systemRandom } from '../../base/random.js';
@@ -17,6 +18,7 @@ import {
 import { dataDirOf, DEFAULT_DATA_DIR } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText, UsageError } from '../failure.js';
+import { movesOf } from '../moved-volumes.js';
 import { printable } from '../printers/printable.js';
 
 interface Flags extends TargetFlags {
@@ -25,6 +27,7 @@ interface Flags extends TargetFlags {
   readonly from?: string;
   readonly backup?: string;
   readonly nodes?: number;
+  readonly move?: readonly string[];
 }
 
 /** Failures that say all there is to say. */
@@ -46,6 +49,11 @@ export function configure(command: Command, context: CliContext): void {
       '--nodes <n>',
       'With --from: place no volume before this many nodes are ready (default: 1)',
       wholeNumber('--nodes'),
+    )
+    .option(
+      '--move <old=new>',
+      'With --from: a machine of another name gets the paths and workloads that were tied to this one; repeatable',
+      (text: string, texts: readonly string[] | undefined) => [...(texts ?? []), text],
     );
   addTargetOptions(command).action(async (file: string | undefined, flags: Flags) => {
     try {
@@ -62,6 +70,7 @@ export function configure(command: Command, context: CliContext): void {
 
 async function restoreFile(file: string, flags: Flags, context: CliContext): Promise<void> {
   if (flags.backup !== undefined || flags.nodes !== undefined) throw new UsageError('--backup and --nodes need --from');
+  if (flags.move) throw new UsageError('--move needs --from');
   const dataDir = dataDirOf(flags, context);
   const passphrase = passphraseIn(flags.passphraseFile);
   const { restore } = await import('../../admin/offline/restore.js');
@@ -71,11 +80,14 @@ async function restoreFile(file: string, flags: Flags, context: CliContext): Pro
 
 async function restoreTarget(url: string, flags: Flags, context: CliContext): Promise<void> {
   const dataDir = dataDirOf(flags, context);
+  const moves = movesOf(flags.move ?? []);
+  const invalid = [...moves].flat().find((name) => dns1123Subdomain(name).length > 0);
+  if (invalid !== undefined) throw new UsageError(`--move: ${printable(invalid)} is not the name of a node`);
   const access = targetOf(url, flags, context);
   const { restoreFromTarget } = await import('../../features/backups/restore-from-target.js');
   const { replace = false, backup, nodes: minNodes = 1 } = flags;
   const deps = { command: launchedCommand, clock: context.clock, random: systemRandom };
-  const restored = await restoreFromTarget(deps, access, { dataDir, replace, backup, minNodes });
+  const restored = await restoreFromTarget(deps, access, { dataDir, replace, backup, minNodes, moves });
   const { manifest, objects, passedOver } = restored;
   const say = (text: string) => context.stdout.write(`${printable(text)}\n`);
   const warn = (text: string) => context.stderr.write(`Warning: ${printable(text)}\n`);
@@ -84,6 +96,10 @@ async function restoreTarget(url: string, flags: Flags, context: CliContext): Pr
   const when = minNodes > 1 ? `when ${minNodes} nodes are ready` : 'when it runs';
   if (objects.claims.length > 0)
     say(`volumes to restore ${when}: ${objects.claims.length}; \`skein status\` shows the progress`);
+  for (const { namespace, path, node } of objects.workloads.paths)
+    say(`path ${path} of ${namespace} is restored when a machine named ${node} is ready; its workloads wait for that`);
+  if (objects.workloads.paths.length > 0 && moves.size === 0)
+    say('if such a machine will have another name, restore again with --replace --move OLD=NEW');
   for (const name of objects.schedules)
     say(`backups are suspended until you run \`skein backup schedule ${name} --resume\``);
   const machines = new Set(objects.claims.map(({ node }) => node)).size;
@@ -97,10 +113,7 @@ async function restoreTarget(url: string, flags: Flags, context: CliContext): Pr
   }
   for (const problem of manifest.problems) warn(restoreWarning(problem));
   for (const one of manifest.unsaved ?? []) warn(`the backup does not hold ${unsavedText(one)}`);
-  for (const { namespace, path, node } of manifest.paths ?? []) {
-    const command = `skein backup restore ${namespace} --replace --backup ${manifest.id}`;
-    warn(`path ${path} on ${node} is not restored yet: when its pods have a machine, run \`${command}\``);
-  }
+  for (const text of objects.workloads.warnings) warn(text);
   for (const claim of objects.missing) warn(`claim ${claim} stays Pending: the backup does not have its data`);
 }
 

@@ -12,6 +12,7 @@ import { printable } from '../printers/printable.js';
 import { cordon, obstacleOf, readCluster, timeoutOf, uncordon } from './departure.js';
 import type { Departure, LeavingFlags } from './departure.js';
 import { belongsToNode, drain, hasEnded, podsOn, unlessGone } from './drain.js';
+import { leftPaths } from './left-paths.js';
 import type { ClusterVolumes } from './plan.js';
 import { machineOf, remainsOf, volumesOn } from './remains.js';
 import { waitFor } from './waiting.js';
@@ -55,6 +56,7 @@ export async function removeMachine(
   if (isListed) {
     const departure = await deps.departure(node, status);
     departure.announce();
+    for (const text of leftPaths(await podsOn(client, node))) context.stderr.write(`Warning: ${printable(text)}\n`);
     let cordoned = await departure.moveVolumes();
     try {
       if (!flags.force && obstacleOf(before, node, status, flags) === undefined) {

@@ -48,13 +48,15 @@ export interface TargetRestoreOptions {
   readonly replace: boolean;
   readonly backup: string | undefined;
   readonly minNodes: number;
+  /** The new names of machines. */
+  readonly moves: ReadonlyMap<string, string>;
 }
 
 export interface RestoredFromTarget extends Restored {
   readonly manifest: Manifest;
   /** The newer backups, which are incomplete. */
   readonly passedOver: readonly StoredBackup[];
-  readonly objects: Pick<NewMachines, 'claims' | 'missing' | 'schedules'>;
+  readonly objects: Pick<NewMachines, 'claims' | 'missing' | 'schedules' | 'workloads'>;
 }
 
 async function open({ command }: TargetDeps, { place, credentials }: TargetAccess, scratch: string) {
@@ -91,9 +93,8 @@ export async function restoreFromTarget(
       );
     }
     const name = `cluster-${safeSuffix(deps.random)}`;
-    const objects = new NewMachines(await readObjects(createReadStream(file), isContext), manifest, name, () =>
-      uuid(deps.random),
-    );
+    const context = await readObjects(createReadStream(file), isContext);
+    const objects = new NewMachines(context, manifest, name, () => uuid(deps.random), options.moves);
     const added = () => restoreObjects(deps, access, { name, backup, minNodes: options.minNodes }, objects);
     const restored = await restore(file, dataDir, {
       replace,
@@ -108,7 +109,7 @@ function restoreObjects(
   { clock, random }: TargetDeps,
   { place, credentials }: TargetAccess,
   { name, backup, minNodes }: { readonly name: string; readonly backup: StoredBackup; readonly minNodes: number },
-  { claims, missing }: NewMachines,
+  { claims, missing, workloads: { paths, held } }: NewMachines,
 ): StoredObject[] {
   const born = () => ({ uid: uuid(random), creationTimestamp: rfc3339(clock.nowMs()) });
   const secretName = `restore-${name}`;
@@ -122,6 +123,7 @@ function restoreObjects(
       phase: minNodes > 1 ? 'WaitingForNodes' : 'RestoringVolumes',
       backup: backup.id,
       claims,
+      ...(paths.length > 0 && { pendingPaths: paths, held }),
       warnings: missing.map((claim) => `claim ${claim} stays Pending: the backup does not have its data`),
     },
   };

@@ -64,7 +64,11 @@ export class ObjectRestore {
     const isWhole = spec.claim === undefined && !isReplacing;
     if (isWhole) await this.restoreImages(stored, manifest, home.object);
     const plan = planNamespace(stored, manifest, metadata.name, spec);
-    const objects = isReplacing ? plan.objects.filter(({ volume }) => volume) : plan.objects;
+    // A path that was replaced is on its machine by now, and needs no claim.
+    const paths = new Set(this.restore.status?.replaced?.loaded);
+    const objects = isReplacing
+      ? plan.objects.filter(({ volume }) => volume && !paths.has(volume.claim))
+      : plan.objects;
     const unsaved = (manifest.unsaved ?? []).filter((one) => one.namespace === namespace && spec.claim === undefined);
     this.warnings.push(
       ...problemsOf(manifest, spec).map(restoreWarning),

@@ -13,8 +13,9 @@ import {
   isFinished,
   type BackupRestore,
   type Replaced,
+  type StoppedWorkload,
 } from '../../../api/backups/resources.js';
-import { podOf, switchOf } from '../../../api/backups/workloads.js';
+import { hasJobEnded, podOf, switchOf } from '../../../api/backups/workloads.js';
 import { isNotFound } from '../../../api/errors.js';
 import { controllerOf, type Stored } from '../../../api/object.js';
 import {
@@ -31,7 +32,6 @@ import {
   type ResourceRef,
 } from '../../../api/resource.js';
 import type { StatefulSet } from '../../../api/types/apps-v1.js';
-import type { Job } from '../../../api/types/batch-v1.js';
 import type { PodSpec } from '../../../api/types/core-v1.js';
 import { errorText } from '../../../base/log.js';
 import type { Client } from '../../../client/client.js';
@@ -64,6 +64,13 @@ const unlessGone = (error: unknown) => {
   if (!isNotFound(error)) throw error;
 };
 
+export async function startWorkload(client: Client, namespace: string, stopped: StoppedWorkload): Promise<void> {
+  const { resource, name, uid, start } = stopped;
+  const kind = [...WORKLOADS, PODS].find((one) => one.resource === resource);
+  if (kind && (await find(client, kind, namespace, name))?.metadata.uid === uid)
+    await client.patch(kind, namespace, name, 'merge', JSON.parse(start) as object).catch(unlessGone);
+}
+
 /** Finds what is to be replaced, and changes nothing. Throws {@link BackupError} if that cannot be done. */
 export async function planReplacement(client: Client, { spec, metadata }: Stored<BackupRestore>, manifest: Manifest) {
   const { namespace = '', claim } = spec;
@@ -76,7 +83,9 @@ export async function planReplacement(client: Client, { spec, metadata }: Stored
   );
   if (other) throw new BackupError(`the restore ${other.metadata.name} is not finished: wait for it, or delete it`);
   const saved = manifest.volumes.filter((one) => one.namespace === namespace && (claim ?? one.claim) === one.claim);
-  const paths = claim === undefined ? await pathsToLoad(client, manifest, namespace) : [];
+  const paths = (await pathsToLoad(client, manifest, namespace)).filter(
+    (one) => claim === undefined || claim === one.saved.claim,
+  );
   if (saved.length + paths.length === 0)
     throw new BackupError(`backup ${manifest.id} has no data to replace this with`);
   for (const { saved: path } of paths.filter(({ isReachable }) => !isReachable))
@@ -151,12 +160,7 @@ export class Replacement {
   }
 
   async startWorkloads(): Promise<void> {
-    const { client, namespace } = this;
-    for (const { resource, name, uid, start } of this.replaced.stopped) {
-      const kind = WORKLOADS.find((one) => one.resource === resource);
-      if (kind && (await find(client, kind, namespace, name))?.metadata.uid === uid)
-        await client.patch(kind, namespace, name, 'merge', JSON.parse(start) as object).catch(unlessGone);
-    }
+    for (const one of this.replaced.stopped) await startWorkload(this.client, this.namespace, one);
   }
 
   private async stopWorkloads(): Promise<void> {
@@ -178,10 +182,8 @@ export class Replacement {
 
   private mustStop(kind: ResourceRef, object: Stored): boolean {
     const { claim } = this.restore.spec;
-    const hasEnded = (object as Job).status?.conditions?.some(
-      ({ type, status }) => ['Complete', 'Failed'].includes(type) && status === 'True',
-    );
-    if ((kind === JOBS && hasEnded) || controllerOf(object)?.kind === DEPLOYMENTS.kind) return false;
+    if (hasJobEnded(`${kind.group}/${kind.resource}`, object) || controllerOf(object)?.kind === DEPLOYMENTS.kind)
+      return false;
     if (claim === undefined) return true;
     const templates = kind === STATEFULSETS ? ((object as StatefulSet).spec?.volumeClaimTemplates ?? []) : [];
     return (

@@ -6,7 +6,7 @@
  * | none | the backup is chosen; a failure here is final, since nothing has been changed |
  * | `RestoringObjects` | data that is replaced goes to the trash. The namespace, its images and its objects are created; it fails if there is nothing to create |
  * | `WaitingForNodes` | nothing, until `minNodes` are ready |
- * | `RestoringVolumes` | each claim's data is sent to its node; failures are retried. It fails in the end if an archive was unusable, or no claim got its data |
+ * | `RestoringVolumes` | the data of each claim, and of each path of a whole cluster, is sent to its node; failures are retried. It fails in the end if an archive was unusable, or no claim got its data |
  */
 import type { Stored } from '../../../api/object.js';
 import { candidates, restoreWarning, restoringText } from '../../../api/backups/catalog.js';
@@ -33,6 +33,7 @@ import type { Controller, ReconcileResult } from '../../../client/controller.js'
 import type { Informer } from '../../../client/informer.js';
 import { chooseBackup, problemsOf } from './backup-choice.js';
 import { holdsVolumes, planRestoredClaim } from './claim-plan.js';
+import { advancePaths, type Failures } from './cluster-paths.js';
 import { objectController, type BackupControllerDeps } from './object-controller.js';
 import { find, ObjectRestore } from './object-restore.js';
 import { planReplacement, Replacement } from './replacement.js';
@@ -49,7 +50,7 @@ interface Progress {
   volumesSinceMs?: number;
   /** By claim uid: the node that has all of the data, and the last failure. */
   readonly loaded: Map<string, string>;
-  readonly failures: Map<string, { readonly atMs: number; readonly why: string }>;
+  readonly failures: Failures;
   /** By claim uid: why its archive can never be unpacked. */
   readonly unusable: Map<string, string>;
   /** The uids of the claims that were seen with their data. */
@@ -171,7 +172,7 @@ async function restoreObjects(
     warnings: [...warnings.slice(0, MAX_WARNINGS), ...more],
     ...(restoredPaths > 0 && { restoredPaths }),
   };
-  const hasWork = restore.spec.claim === undefined ? created + claims.length + restoredPaths > 0 : claims.length > 0;
+  const hasWork = (restore.spec.claim === undefined ? created : 0) + claims.length + restoredPaths > 0;
   if (hasWork) return update(deps, restore, { ...status, phase });
   await fail(
     deps,
@@ -220,14 +221,22 @@ async function restoreVolumes(
   signal: AbortSignal,
 ): Promise<void> {
   const { clock } = deps;
-  const { claims = [] } = restore.status ?? {};
+  const { claims = [], held = [] } = restore.status ?? {};
+  const pathWaits = await advancePaths(deps, restore, state.failures, signal);
+  // The pods of a workload that has just been started get their time to appear.
+  if (!pathWaits) return void (state.volumesSinceMs = clock.monotonicMs());
+  const heldIn = new Set(held.map(({ namespace }) => namespace));
   state.volumesSinceMs ??= clock.monotonicMs();
   const isSettled = restore.spec.claim !== undefined || clock.monotonicMs() - state.volumesSinceMs >= SETTLE_MS;
   const formerNodes = [...new Set(claims.map(({ node }) => node))];
-  const waiting: string[] = [];
+  const waiting = pathWaits.map((why) => `; ${why}`);
   const next: (readonly [RestoredClaim, string])[] = [];
   for (const [wanted, around] of await surroundings(deps, claims)) {
-    const step = planRestoredClaim(wanted, { ...around, formerNodes, isSettled });
+    const step = planRestoredClaim(wanted, {
+      ...around,
+      formerNodes,
+      isSettled: isSettled && !heldIn.has(wanted.namespace),
+    });
     if (around.claim && isFullyBound(around.claim)) state.bound.add(wanted.uid);
     if (step.type === 'done' || state.unusable.has(wanted.uid)) continue;
     if (step.type === 'select') await select(deps, wanted, step.node);

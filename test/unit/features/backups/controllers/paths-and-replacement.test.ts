@@ -4,7 +4,7 @@ import { backupsIn, manifestTags, type Manifest } from '../../../../../src/api/b
 import type { StoredObject } from '../../../../../src/api/backups/contents.js';
 import { BackupError, BACKUPRESTORES, BACKUPSCHEDULES } from '../../../../../src/api/backups/resources.js';
 import type { KubeObject } from '../../../../../src/api/object.js';
-import { unsavedProblems } from '../../../../../src/api/problems/data.js';
+import { restoreProblems, unsavedProblems } from '../../../../../src/api/problems/data.js';
 import type { World } from '../../../../../src/api/problems/problem.js';
 import {
   CONFIGMAPS,
@@ -188,6 +188,41 @@ describe('backups of what is not on btrfs', () => {
     assert.deepEqual(done.slice(1), ['fill a:/srv/db']);
   });
 
+  describe('of a whole cluster', () => {
+    const state = () => [all(BACKUPRESTORES)[0].status.phase, all(STATEFULSETS)[0].spec.replicas, ...done];
+    const problem = () => restoreProblems({ list: all } as unknown as World)[0] ?? assert.fail();
+    beforeEach(async () => {
+      h.client.seed(STATEFULSETS, { metadata: { namespace: 'shop', name: 'db' }, spec: { replicas: 0 } } as Json);
+      const start = '{"spec":{"replicas":1}}';
+      const status = {
+        phase: 'RestoringVolumes',
+        pendingPaths: [{ namespace: 'shop', node: 'c', path: '/srv/db', claim: 'path-db' }],
+        held: [{ ...all(STATEFULSETS)[0].metadata, resource: 'statefulsets', start, paths: ['path-db'] }],
+      };
+      h.client.seed(BACKUPRESTORES, { metadata: { name: 'all' }, spec: { target: PLACE }, status } as Json);
+      await h.clock.advance(30_000);
+    });
+
+    it('start a workload only when its machine has joined and its path is filled', async () => {
+      assert.match(problem().cause, /path \/srv\/db on c: no machine of that name is ready/);
+      pathFailure = new BackupError('it has files', 'ERR_PATH_REFUSED');
+      h.client.seed(NODES, { metadata: { name: 'c' }, status: { conditions: [{ type: 'Ready', status: 'True' }] } });
+      await h.clock.advance(30_000);
+      assert.match(problem().cause, /on c: it has files/);
+      assert.deepEqual(state(), ['RestoringVolumes', 0]);
+      pathFailure = undefined;
+      await h.clock.advance(30_000);
+      assert.deepEqual(state(), ['Completed', 1, 'fill c:/srv/db']);
+    });
+
+    it('go on without a path that is skipped as the problem advises', async () => {
+      const [, key = '', value] = /annotate backuprestore all (\S+)=(\w+)`/.exec(problem().remedy) ?? [];
+      await h.client.patch(BACKUPRESTORES, '', 'all', 'merge', { metadata: { annotations: { [key]: value } } });
+      await h.clock.advance(5_000);
+      assert.deepEqual(state(), ['Completed', 1]);
+    });
+  });
+
   describe('with --replace', () => {
     const specs = () => [STATEFULSETS, DEPLOYMENTS, CRONJOBS].map((kind) => all(kind)[0].spec);
     const uids = () => all(PERSISTENTVOLUMECLAIMS).map(({ metadata }) => metadata.uid);
@@ -220,6 +255,13 @@ describe('backups of what is not on btrfs', () => {
       assert.deepEqual(new Set(uids()), new Set([newer, status().claims[0].uid]));
       assert.notEqual(status().claims[0].uid, old);
       assert.deepEqual(status().warnings, ['claim newer is left as it is: the backup does not have its data']);
+    });
+
+    it('replace one path, and neither delete nor create a claim', async () => {
+      const before = [specs(), uids()];
+      await endPod();
+      const { phase } = (await restore({ claim: taken[0]?.manifest.paths?.[0]?.claim }, true))();
+      assert.deepEqual([phase, done, specs(), uids()], ['Completed', ['replace a:/srv/db'], ...before]);
     });
 
     it('stop only the users of one claim', async () => {
