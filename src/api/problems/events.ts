@@ -9,9 +9,9 @@ import { dns1123Subdomain } from '../names.js';
 import { isReady } from '../readiness.js';
 import { EVENTS, NODES } from '../resource.js';
 import type { Stored } from '../object.js';
-import type { Event } from '../types/core-v1.js';
+import type { Event, Node } from '../types/core-v1.js';
 import { lastSeenMs } from './event-order.js';
-import { keyOf, MINUTE_MS, problem, type Problem, type World } from './problem.js';
+import { keyOf, MINUTE_MS, problem, timeOf, type Problem, type World } from './problem.js';
 
 const CLAIM = 'PersistentVolumeClaim';
 const TRASH = 'Run `skein volume trash list`, and restore what is needed.';
@@ -19,7 +19,7 @@ const DESCRIBE = 'The Events of the claim say what to do.';
 const PROTECTION = 'Run `skein status` in both clusters.';
 
 /** The notices, by the kind of the object and the reason of the Event. */
-const NOTICES = new Map<string, readonly [rule: string, summary: string, remedy: string]>([
+export const NOTICES = new Map<string, readonly [rule: string, summary: string, remedy: string]>([
   [`${CLAIM}/VolumeFailedOver`, ['VolumeFailedOver', 'failed over', 'Check whether the last writes are missing.']],
   [`${CLAIM}/VolumePoolFailed`, ['VolumePoolFailed', 'is on a failed volume pool', 'Check the disk of that node.']],
   [`${CLAIM}/CopyDamaged`, ['VolumeCopyDamaged', 'had a damaged copy', 'Check the disk of that node.']],
@@ -35,7 +35,10 @@ const NOTICES = new Map<string, readonly [rule: string, summary: string, remedy:
   ['Protection/Superseded', ['NamespaceFailedOver', 'was taken over by the other cluster', PROTECTION]],
 ]);
 
-/** These Events recur while their cause lasts. In the others, each repetition is a new occurrence. */
+/**
+ * These Events recur while their cause lasts, so one that is dismissed too early returns. In the others, each
+ * repetition is a new occurrence.
+ */
 const RECURRING = new Set([
   'VolumeDataMissing',
   'VolumeDataOutdated',
@@ -77,9 +80,14 @@ export const eventProblems = (world: World): Problem[] =>
           ),
   );
 
+const readySinceMs = ({ status }: Node) =>
+  timeOf(status?.conditions?.find(({ type }) => type === 'Ready')?.lastTransitionTime) ?? 0;
+
 function allNotices(world: World): Problem[] {
   const { nowMs } = world;
-  const areAllReady = world.list(NODES).every(isReady);
+  const nodes = world.list(NODES);
+  const areAllReady = nodes.every(isReady);
+  const lastReturnMs = nodes.reduce((latest, node) => Math.max(latest, readySinceMs(node)), 0);
   return warningsIn(world).flatMap((event) => {
     const { reason = '', message = '', count = 1, metadata, involvedObject } = event;
     const { kind = '', name = '' } = involvedObject;
@@ -103,14 +111,14 @@ function allNotices(world: World): Problem[] {
     const occurrence = `${metadata.uid}/${RECURRING.has(reason) ? 1 : count}`;
     const isPast = !RECURRING.has(reason) && nowMs - lastSeenMs(event) > NEWS_MS;
     // The Event was written while the former node was away, and says what will happen when it is back.
-    const isBack = isPast && reason === 'VolumeFailedOver' && areAllReady;
+    const isBack = reason === 'VolumeFailedOver' && areAllReady && (isPast || lastReturnMs > lastSeenMs(event));
     return problem({
       rule,
       about,
-      severity: isPast ? 'warning' : 'critical',
+      severity: isPast || isBack ? 'warning' : 'critical',
       summary,
       cause: isBack ? RETURNED : message,
-      remedy: `${remedy}${RECURRING.has(reason) ? '' : dismissal(event)}`,
+      remedy: `${remedy}${dismissal(event)}`,
       sinceMs: lastSeenMs(event),
       key: keyOf(rule, { kind: 'Event', namespace, name: occurrence }),
       group: namespace ? `volumes/${namespace}` : 'events',

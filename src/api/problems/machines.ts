@@ -26,17 +26,20 @@ export const MAJORITY_LOST = 'MajorityLost';
 
 export const nodeDownKey = (name: string): string => keyOf(NODE_DOWN, named('Node', name));
 
-/** The conditions that are a problem when they are `True`. */
-const CONDITIONS = new Map<string, ConditionRule>([
+/** The conditions that are a problem when they are `True`. A command that ends with `NODE` gets the node's name. */
+export const CONDITIONS = new Map<string, ConditionRule>([
   ['MemoryPressure', ['critical', 'has memory pressure', 'Give pods limits, move some elsewhere, or add memory.']],
   ['DiskPressure', ['critical', 'has disk pressure', 'Remove what is not needed from its disks.']],
   ['PIDPressure', ['critical', 'has PID pressure', 'Look for a pod that keeps forking.']],
-  ['RebootFailed', ['critical', 'could not be rebooted', 'Remove the cause, then run `skein reboot` for it again.']],
+  ['RebootFailed', ['critical', 'could not be rebooted', 'Remove the cause, then run `skein reboot NODE` again.']],
   [
     REBOOT_BLOCKED,
-    ['warning', 'is not rebooted in its window', 'Remove the cause, or run `skein reboot --allow-downtime` for it.'],
+    ['warning', 'is not rebooted in its window', 'Remove the cause, or run `skein reboot --allow-downtime NODE`.'],
   ],
-  ['skein.dev/StoreDamaged', ['critical', 'found its store damaged', 'Check its disk.']],
+  [
+    'skein.dev/StoreDamaged',
+    ['critical', 'found its store damaged', 'Check its disk. Then delete the directory that was set aside.'],
+  ],
   ...Object.entries(NODE_FAULTS).map(([fault, rule]) => [conditionTypeOf(fault), rule] as const),
 ]);
 
@@ -123,7 +126,7 @@ function conditions(node: Stored<Node>): Problem[] {
       severity,
       summary,
       cause: message ?? type,
-      remedy,
+      remedy: remedy.replace(' NODE`', ` ${about.name}\``),
       ...explained.get(type),
       sinceMs: timeOf(lastTransitionTime),
       // A failed reboot is final, and is reported although its node may still be marked as away on purpose.
@@ -142,7 +145,7 @@ function cordon(node: Stored<Node>): Problem[] {
       severity: 'warning',
       summary: 'takes no new pods',
       cause: 'Somebody cordoned it.',
-      remedy: 'Uncordon it when the work there is done.',
+      remedy: `Uncordon it when the work there is done: \`kubectl uncordon ${about.name}\`.`,
       dependsOn: [[about.name]],
     }),
   ];

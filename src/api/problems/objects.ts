@@ -3,7 +3,7 @@
  * linear in the size of the objects.
  */
 import { ADDRESS, POOL } from '../skein/load-balancer-annotations.js';
-import { keyOf, type Stored } from '../object.js';
+import { keyOf, type KubeObject, type Stored } from '../object.js';
 import { DAMAGED, NEARLY_FULL, NESTED_SUBVOLUMES, POD_CANNOT_FOLLOW, READ_ONLY } from '../storage/claims.js';
 import type { Deployment } from '../types/apps-v1.js';
 import type { Job } from '../types/batch-v1.js';
@@ -20,6 +20,8 @@ export interface Seen {
   readonly deployments: readonly Stored<Deployment>[];
   readonly jobs: readonly Stored<Job>[];
   readonly services: readonly Stored<Service>[];
+  /** The namespaces and pod labels of workloads that are meant to have no pods now. */
+  readonly stopped?: readonly KubeObject[];
   /** Absent if they were not read. */
   readonly claims?: readonly Stored<PersistentVolumeClaim>[];
   /** Events of the type Warning. */
@@ -59,7 +61,7 @@ export function objectProblems(seen: Seen, nowMs: number, ofPods: OfPods = () =>
     ...byWorkload(pods, (pod) => diagnosePod(pod, eventsOf(pod), nowMs, claims), ofPods),
   ];
   const known = new Set(first.map(({ key }) => key));
-  const selects = podSelection(seen.pods);
+  const selects = podSelection([...seen.pods, ...(seen.stopped ?? [])]);
   const others = [
     ...each('Deployment', seen.deployments, diagnoseDeployment),
     ...each('Job', seen.jobs, diagnoseJob),
@@ -143,7 +145,7 @@ function diagnoseDeployment({ spec, status }: Deployment): Diagnosis | undefined
   if (progress?.reason !== 'ProgressDeadlineExceeded') return undefined;
   return {
     summary: 'is stuck in its rollout',
-    cause: `Only ${status?.updatedReplicas ?? 0} of ${spec?.replicas ?? 1} replicas have the new version, and no more came in time.`,
+    cause: `The new version did not become available in time; ${status?.updatedReplicas ?? 0} of ${spec?.replicas ?? 1} replicas have it.`,
     remedy: 'Roll it back, or fix the new version.',
     message: progress.message,
     sinceMs: timeOf(progress.lastTransitionTime),

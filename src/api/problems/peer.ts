@@ -3,7 +3,7 @@ import { CLUSTER, problem, type Diagnosis, type Problem } from './problem.js';
 
 const QUOTA_REMEDY = 'Delete objects, or give that peer more memory or a higher `storeQuotaMegabytes`.';
 
-const RULES = {
+export const RULES = {
   StoreFull: {
     severity: 'critical',
     summary: 'has a peer whose disk is full',
@@ -40,7 +40,11 @@ const RULES = {
   FeatureIgnored: { summary: 'uses a feature that some peers lack', remedy: 'Run `skein upgrade`.' },
   WorkersUnrestricted: { summary: 'does not restrict its workers', remedy: 'Run `skein upgrade`.' },
   RotationIncomplete: { summary: 'has not replaced its keys everywhere', remedy: 'See `skein rotate --status`.' },
-  RebootPending: { summary: 'has machines to reboot', remedy: '`skein reboot` reboots them in turn.', isSilent: true },
+  RebootPending: {
+    summary: 'has machines to reboot',
+    remedy: '`skein reboot NAME…` reboots the named machines in turn.',
+    isSilent: true,
+  },
   ShutdownUnsafe: {
     summary: 'has a machine without an orderly shutdown',
     remedy: 'Read the log of its agent, and drain it before the next shutdown.',

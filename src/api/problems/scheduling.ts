@@ -5,10 +5,12 @@
  * `0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable.` That is decoded against a fixed list of
  * reasons, from a bounded prefix. A message of another form may quote users' text, and is not interpreted.
  */
+import { namedMachines } from '../placement/named-machines.js';
+import { SERVICE_LABEL } from '../skein/compose-labels.js';
 import { claimNamesOf } from '../storage/claims.js';
 import type { PersistentVolumeClaim, Pod } from '../types/core-v1.js';
 import type { Problem } from './problem.js';
-import { oneLine, someLabels } from './text.js';
+import { oneLine, someLabels, someOf } from './text.js';
 
 type Explanation = Pick<Problem, 'cause' | 'remedy'>;
 
@@ -25,6 +27,7 @@ function requested({ spec }: Pod, resource: string): string {
   return requests.length === 0 ? '' : `; it asks for ${oneLine(requests.join(' + '), 60)}`;
 }
 
+const AFFINITY = "node(s) didn't match Pod's node affinity/selector";
 const ANTI_AFFINITY = 'Add a machine, or prefer the anti-affinity instead of requiring it.';
 const CHECK_CLAIM = 'Check the claim: its StorageClass may not exist, or may be out of space.';
 
@@ -49,7 +52,7 @@ const REASONS: readonly (readonly [
     'Remove the taint, or give the pod a toleration.',
   ],
   [
-    "node(s) didn't match Pod's node affinity/selector",
+    AFFINITY,
     (_, { spec }) =>
       `their labels do not match its node selector (${someLabels(spec?.nodeSelector) || 'node affinity'})`,
     'Label a node, or change the node selector.',
@@ -58,7 +61,7 @@ const REASONS: readonly (readonly [
   [
     "node(s) didn't have free ports",
     'its host port is in use',
-    'Use a Service instead of a host port, or fewer replicas than nodes.',
+    'Use a Service instead of a host port, or no more replicas than nodes.',
   ],
   ["node(s) didn't match pod anti-affinity", 'they violate its pod anti-affinity', ANTI_AFFINITY],
   ["node(s) didn't satisfy existing pods anti-affinity", "it violates other pods' anti-affinity", ANTI_AFFINITY],
@@ -96,6 +99,13 @@ export function whyUnschedulable(pod: Pod, message: string, claims: Claims | und
 function refusals(pod: Pod, message: string): Explanation | undefined {
   const [, all, tally = ''] = /^0\/(\d+) nodes are available: (\d.*)/.exec(message.slice(0, MAX_TALLY_LENGTH)) ?? [];
   const [sentence = ''] = `${tally} `.split('. ', 1);
+  const named = namedMachines(pod.spec);
+  if (sentence === `${all} ${AFFINITY}` && named.length > 0 && pod.metadata.labels?.[SERVICE_LABEL])
+    return {
+      cause: `It is tied to the machine ${someOf(named, 3)}, which is not in the cluster or lacks a label that it needs.`,
+      remedy:
+        'Name another machine with `node.hostname == NAME` in its `deploy.placement.constraints`, and run `skein up`. Files in paths of the machine do not move with it.',
+    };
   const found = sentence.split(', ', MAX_REASONS).flatMap((entry) => {
     const [, count, reason = ''] = /^(\d+) (.*)/.exec(entry) ?? [];
     const known = REASONS.find(([prefix]) => reason.startsWith(prefix));

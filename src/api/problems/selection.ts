@@ -1,14 +1,13 @@
 /** Answers whether any pod matches a Service's selector, without comparing every Service with every pod. Pure. */
 import { groupBy } from '../../base/group-by.js';
-import type { Stored } from '../object.js';
-import type { Pod } from '../types/core-v1.js';
+import type { KubeObject } from '../object.js';
 
 type Selector = readonly (readonly [key: string, value: string])[];
 
 /** With more candidates than this for each of its labels, a selector is assumed to match. */
 const MAX_COMPARED = 200;
 
-export function podSelection(pods: readonly Stored<Pod>[]): (namespace: string, selector: Selector) => boolean {
+export function podSelection(pods: readonly KubeObject[]): (namespace: string, selector: Selector) => boolean {
   const byNamespace = groupBy(pods, ({ metadata }) => metadata.namespace);
   const indexes = new Map<string, Index>();
   return (namespace, selector) => {
@@ -25,9 +24,9 @@ export function podSelection(pods: readonly Stored<Pod>[]): (namespace: string, 
 }
 
 /** Pods by the key and the value of each label. */
-type Index = Map<string, Map<string | undefined, Pod[]>>;
+type Index = Map<string, Map<string | undefined, KubeObject[]>>;
 
-function indexOf(pods: readonly Pod[]): Index {
+function indexOf(pods: readonly KubeObject[]): Index {
   const index: Index = new Map();
   for (const pod of pods) {
     const { labels = {} } = pod.metadata;

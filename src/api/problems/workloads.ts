@@ -3,7 +3,15 @@ import { groupBy } from '../../base/group-by.js';
 import { QUARANTINE_LABEL } from '../skein/quarantine-label.js';
 import { POOLS_NAME, POOLS_NAMESPACE } from '../skein/address-holders.js';
 import { controllerOf, type KubeObject, type Stored } from '../object.js';
-import { CONFIGMAPS, DEPLOYMENTS, JOBS, PERSISTENTVOLUMECLAIMS, SERVICES } from '../resource.js';
+import {
+  CONFIGMAPS,
+  DAEMONSETS,
+  DEPLOYMENTS,
+  JOBS,
+  PERSISTENTVOLUMECLAIMS,
+  SERVICES,
+  STATEFULSETS,
+} from '../resource.js';
 import type { Event, Pod } from '../types/core-v1.js';
 import { warningsIn } from './events.js';
 import { objectProblems, type Seen } from './objects.js';
@@ -23,6 +31,16 @@ const unchecked = (namespace: string) =>
     cause: 'The check of its objects failed, or took too long.',
     remedy: "This is a bug in skein: please report it with the agent's log. Until then, its problems are not shown.",
   });
+
+/** The Services of a stopped project, or of the stopped parts of a copy, lead nowhere on purpose. */
+const stoppedIn = ({ list }: World): KubeObject[] =>
+  [
+    ...[...list(DEPLOYMENTS), ...list(STATEFULSETS)].filter(({ spec }) => spec?.replicas === 0),
+    ...list(DAEMONSETS).filter(({ status }) => status?.desiredNumberScheduled === 0),
+    ...list(JOBS).filter(({ spec }) => spec?.suspend),
+  ].map(({ metadata: { namespace }, spec }) => ({
+    metadata: { namespace, labels: spec?.template?.metadata?.labels ?? {} },
+  }));
 
 export function workloadProblems(world: World): Problem[] {
   const { list, nowMs, tenants } = world;
@@ -46,6 +64,7 @@ export function workloadProblems(world: World): Problem[] {
   const [pods, warnings] = [split(placements.pods), split(warningsIn(world).filter(isAboutOwn).filter(isRecorded))];
   const [deployments, jobs] = [split(list(DEPLOYMENTS)), split(list(JOBS))];
   const services = split(list(SERVICES));
+  const stopped = split(stoppedIn(world));
   const claims = split(list(PERSISTENTVOLUMECLAIMS));
   const hasAddressPools = list(CONFIGMAPS, POOLS_NAMESPACE).some(({ metadata }) => metadata.name === POOLS_NAME);
   const isNew = ({ metadata }: Pod) => nowMs - (timeOf(metadata.creationTimestamp) ?? 0) < START_MS;
@@ -57,6 +76,7 @@ export function workloadProblems(world: World): Problem[] {
       deployments: deployments(namespace),
       jobs: jobs(namespace),
       services: services(namespace),
+      stopped: stopped(namespace),
       claims: claims(namespace),
       warnings: warnings(namespace),
       hasAddressPools,

@@ -40,7 +40,7 @@ describe('the list of problems', () => {
     assert.equal(found({ nodes: [...nodes, node('b', OLD)] })[0]?.cause, 'It runs 0.2.0 or older on b; 0.3.0 on a.');
   });
 
-  it('lowers a failover to a warning after an hour, and says how to dismiss it', () => {
+  it('lowers a failover to a warning after an hour or when its machine is back, and says how to dismiss it', () => {
     const notice = (minutes: number, name: string, nodes: object[]) => {
       const event = {
         metadata: { namespace: 'shop', name },
@@ -56,6 +56,12 @@ describe('the list of problems', () => {
     assert.deepEqual([notice(59, 'e', up).severity, notice(61, 'e', up).severity], ['critical', 'warning']);
     assert.equal(notice(61, 'e', down).cause, 'when it is back');
     assert.match(notice(61, 'e', up).cause, /they are in the volume trash/);
+    const lastTransitionTime = new Date(NOW - 60_000).toISOString();
+    const back = [
+      { metadata: { name: 'a' }, status: { conditions: [{ type: 'Ready', status: 'True', lastTransitionTime }] } },
+    ];
+    assert.deepEqual([notice(0, 'e', back).severity, notice(2, 'e', back).severity], ['critical', 'warning']);
+    assert.match(notice(2, 'e', back).cause, /they are in the volume trash/);
     assert.match(notice(1, 'data.1', up).remedy, /`kubectl -n shop delete event data\.1`/);
     assert.doesNotMatch(notice(1, 'a;b', up).remedy, /kubectl/);
   });
