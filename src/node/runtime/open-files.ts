@@ -8,6 +8,8 @@ import type { Ulimit } from './runtime.js';
 const WANTED = 1_048_576;
 /** The hard limit that systemd gives a service that sets none, such as containerd 2. */
 const SERVICE_DEFAULT = 524_288;
+/** The share of `fs.file-max` that one process may take. systemd makes that table unlimited. */
+const TABLE_SHARE = 0.75;
 
 /**
  * A container that asks for more than the runtime may give does not start. `mayRaiseLimits` is false where root lacks
@@ -18,7 +20,8 @@ export async function openFilesLimit(mayRaiseLimits: boolean, proc = '/proc'): P
   const ceiling = mayRaiseLimits
     ? Number(await read('sys/fs/nr_open'))
     : Number(/^Max open files +\S+ +(\d+)/m.exec(await read('self/limits'))?.[1]);
-  return ceiling > 0 ? Math.min(ceiling, mayRaiseLimits ? WANTED : SERVICE_DEFAULT) : undefined;
+  const share = Math.floor(TABLE_SHARE * Number(await read('sys/fs/file-max'))) || Infinity;
+  return ceiling > 0 ? Math.min(ceiling, share, mayRaiseLimits ? WANTED : SERVICE_DEFAULT) : undefined;
 }
 
 /** A container's limits. It may lower that of open files; with a higher one it would not start. */

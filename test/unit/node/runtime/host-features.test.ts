@@ -77,6 +77,8 @@ describe("runtimes and the kernel's files", () => {
     });
     assert.equal(await openFilesLimit(true, kernel().proc), 1_048_576);
     assert.equal(await openFilesLimit(false, kernel().proc), 20_000);
+    await put({ 'proc/sys/fs/file-max': '100000\n' });
+    assert.equal(await openFilesLimit(true, kernel().proc), 75_000);
   });
 
   it('follows a link that names a device, but not the links in a directory of devices', async () => {
