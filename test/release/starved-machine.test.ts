@@ -12,6 +12,7 @@ import { useCluster } from '../e2e/harness/cluster.js';
 import { must, run } from '../e2e/harness/command.js';
 import { note } from '../e2e/harness/report.js';
 import { eventually } from '../support/eventually.js';
+import { isFrozen } from '../support/frozen.js';
 
 const WAIT_MS = 120_000;
 const LOAD_MS = 40_000;
@@ -78,8 +79,12 @@ describe('a starved machine', function () {
     await writeFile(`${machine()}/pids.max`, String(MACHINE_PIDS));
     await cluster.startAgents();
     api = await cluster.api(2);
+    await startWriter('db');
+  });
+
+  async function startWriter(name: string): Promise<void> {
     await api.call('POST', '/api/v1/namespaces/default/persistentvolumeclaims', {
-      metadata: { name: 'data' },
+      metadata: { name },
       spec: {
         storageClassName: 'skein-replicated',
         accessModes: ['ReadWriteOnce'],
@@ -87,9 +92,9 @@ describe('a starved machine', function () {
       },
     });
     await start(
-      pod('db', 'while echo >>/data/rows; do sleep 0.1; done', { persistentVolumeClaim: { claimName: 'data' } }),
+      pod(name, 'while echo >>/data/rows; do sleep 0.1; done', { persistentVolumeClaim: { claimName: name } }),
     );
-  });
+  }
 
   /** The longest time between two renewals of the volume's Lease within `forMs`, by the guard's deadline, which is rounded down to a second. */
   async function longestGapMs(forMs: number): Promise<number> {
@@ -154,6 +159,22 @@ describe('a starved machine', function () {
       await eventually(`h1 has given up ${role}`, WAIT_MS, async () => (await cluster.holder(role, 2)) !== 1);
     await api.call('POST', '/api/v1/namespaces/default/configmaps', { metadata: { name: 'written' } });
     await must('fsfreeze', ['--unfreeze', dataDir]);
+    await cluster.allReady();
+  });
+
+  it('starts its agent although a command in a frozen container has blocked the engine', async () => {
+    await startWriter('fenced');
+    const id = (await api.get(`${PODS}/fenced`)).status.containerStatuses[0].containerID.split('//')[1];
+    const docker = (...args: string[]) =>
+      cluster.lab.exec(1, ['timeout', '10', 'docker', ...args]).then(({ code }) => code === 0);
+    const pid = Number(await cluster.lab.pidOf(1, id));
+    await cluster.agent(1).stop();
+    await eventually('the container is frozen', WAIT_MS, () => isFrozen(pid));
+    assert.equal(await docker('exec', id, 'true'), false);
+    // On cgroup v2, runc refuses this command, and only one that races with the freeze blocks the engine.
+    if (!IS_V2) assert.equal(await docker('inspect', id), false);
+    await cluster.agent(1).start();
+    await eventually('the engine answers', WAIT_MS, () => docker('inspect', id));
     await cluster.allReady();
   });
 });

@@ -74,6 +74,31 @@ export async function takeOverGuard(dataDir: string): Promise<void> {
   guard.disconnect();
 }
 
+/**
+ * Kills the writers that are frozen past their deadline, and resolves with their subjects. Those stay fenced. Call it
+ * only before this agent's `WriterGuard` is used.
+ */
+export async function killFencedWriters(dataDir: string): Promise<string[]> {
+  const directory = directoryIn(dataDir);
+  const held = subjectsWith(directory, '.hold');
+  const subjects = subjectsWith(directory, '.paused').filter((subject) => held.includes(subject));
+  const guard = new GuardProcess(systemCommand, directory);
+  try {
+    for (const subject of subjects) {
+      const [, writers = ''] = readFileSync(join(directory, `${subject}.hold`), 'utf8').split('\n');
+      await killUsers(guard, subject, writers);
+    }
+    return subjects;
+  } finally {
+    guard.disconnect();
+  }
+}
+
+async function killUsers(guard: GuardProgram, subject: string, mounts: string): Promise<void> {
+  for (let tries = 1; (await guard.ask('kill', subject, Math.min(100, 5 * tries), mounts)).error; tries++)
+    if (tries === KILL_TRIES) throw new GuardError(`the processes that use ${subject} do not exit`, 'EAGAIN');
+}
+
 export type GuardProgram = Pick<GuardProcess, 'start' | 'ask'>;
 
 interface Held {
@@ -241,8 +266,7 @@ export class WriterGuard {
    */
   async kill(subject: string, mounts: string): Promise<void> {
     checkName(subject);
-    for (let tries = 1; (await this.process.ask('kill', subject, Math.min(100, 5 * tries), mounts)).error; tries++)
-      if (tries === KILL_TRIES) throw new GuardError(`the processes that use ${subject} do not exit`, 'EAGAIN');
+    await killUsers(this.process, subject, mounts);
   }
 
   private async seal(subject: string, writers: string): Promise<void> {

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { systemCommand, type Command } from '../../../src/platform/host/command.js';
 import { watchersOf } from '../../../src/platform/host/guard-directory.js';
 import { refusesWrites, unmountBelow } from '../../../src/platform/host/mounts.js';
-import { takeOverGuard, WriterGuard } from '../../../src/platform/host/writer-guard.js';
+import { killFencedWriters, takeOverGuard, WriterGuard } from '../../../src/platform/host/writer-guard.js';
 import { directoryWriters, mountWriters } from '../../../src/platform/host/writers.js';
 import { eventually } from '../../support/eventually.js';
 import { canRun, isFrozen } from '../../support/frozen.js';
@@ -95,6 +95,16 @@ const VOLUMES = ['data', 'wal'];
 
   for (const hierarchy of [...HIERARCHIES, undefined]) {
     describe(hierarchy ? `in a cgroup of ${hierarchy}` : 'outside a container', () => {
+      it('is killed for a hung runtime only if it is frozen', async () => {
+        const { pid, exit } = await writer(hierarchy);
+        assert.deepEqual(await killFencedWriters(directory), []);
+        await writesAgain();
+        await guard.pause('data');
+        await eventually('the freeze', WAIT_MS, () => isFrozen(pid));
+        assert.deepEqual(await killFencedWriters(directory), ['data']);
+        assert.deepEqual(await exit, [null, 'SIGKILL']);
+      });
+
       it('is frozen until each of its volumes has a new deadline', async () => {
         const { pid } = await writer(hierarchy);
         await Promise.all(VOLUMES.map((volume) => guard.pause(volume)));
