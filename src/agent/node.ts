@@ -30,6 +30,8 @@ import { endPods } from '../node/runtime/leftover-pods.js';
 import type { LocalNode } from '../cluster/node-name-claim.js';
 import { createPolicies, removePolicies } from '../node/policy/node-policies.js';
 import { createPodLogs } from './pod-logs.js';
+import { runtimeService } from '../node/runtime/runtime-service.js';
+import { killFencedWriters } from '../platform/host/writer-guard.js';
 import { ProcessLimits } from '../node/runtime/process-limits.js';
 import { ScopeMemory } from '../node/runtime/scope-memory.js';
 import { measuredRuntime } from '../node/runtime/measured-runtime.js';
@@ -118,7 +120,7 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
       kubelet.knownPods,
       server,
       formerRuntime(deps, settings),
-      { name: 'runtime', start: () => runtime.start(), stop: () => runtime.stop() },
+      runtimeService(deps, runtime, () => killFencedWriters(config.dataDir)),
       nodes,
       ...(ruleEvents ? [ruleEvents] : []),
       ...(network ? [network, networkLeftovers(network, runtime)] : []),
@@ -138,9 +140,7 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
       poolAddresses(deps, settings),
       ...(ingress ? [ingress] : []),
       ...workerDiskProbe(deps, settings),
-      eviction.manager,
-      eviction.shortages,
-      eviction.collector,
+      ...eviction.services,
       shutdown,
     ],
     deps.log,

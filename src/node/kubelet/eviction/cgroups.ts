@@ -3,7 +3,7 @@
  * capacity of the machine: the machine may be a container itself, and pods together get less than all of it.
  */
 import { readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import type { Container } from '../../runtime/runtime.js';
 import { fieldOf, kernelNumber, kernelText, mountsIn, rowsOf, sum, type KernelMount } from './kernel-files.js';
 import type { Reading } from './thresholds.js';
@@ -18,6 +18,23 @@ type Place = Partial<Record<Controller, string>>;
 const NO_LIMIT = 2 ** 60;
 /** A container that may make cgroups of its own can make any number. */
 const MAX_NESTED = 200;
+
+/**
+ * The agent's own limit on all pods (`memory-ceiling.ts`) is 64 KiB less than a multiple of this. The value thus tells
+ * it from an administrator's limit, also after the agent's restart.
+ */
+export const CEILING_STEP = 8 * 2 ** 20;
+const CEILING_MARK = 64 * 1024;
+export const asCeiling = (bytes: number): number => Math.round(bytes / CEILING_STEP) * CEILING_STEP - CEILING_MARK;
+export const isCeiling = (bytes: number): boolean => (bytes + CEILING_MARK) % CEILING_STEP === 0;
+
+/** The memory of the cgroup that holds all pods and nothing else, in bytes. */
+export interface PodsMemory {
+  readonly held: number;
+  readonly limit: number;
+  /** The file of the limit. */
+  readonly file: string;
+}
 
 export class Cgroups {
   private mounts: readonly KernelMount[] | undefined;
@@ -59,6 +76,12 @@ export class Cgroups {
     return (own !== undefined && kernelNumber(join(own, 'pids.current'))) || 0;
   }
 
+  /** The bytes of a container's memory that the kernel cannot reclaim; NaN if it has no cgroup of its own. */
+  memory(container: Container): number {
+    const own = this.of(container, 'memory');
+    return own === undefined ? NaN : heldMemory(own);
+  }
+
   /** What each limit on processes leaves. */
   processRoom(): Reading[] {
     return this.shared('pids').flatMap((folder) => {
@@ -71,16 +94,45 @@ export class Cgroups {
   /** What each limit on memory leaves. Caches count as available, as they do in `MemAvailable`. */
   memoryRoom(): Reading[] {
     return this.shared('memory').flatMap((folder) => {
-      const v2 = kernelNumber(join(folder, 'memory.max'));
-      const capacity = v2 || kernelNumber(join(folder, 'memory.limit_in_bytes'));
-      if (!(capacity < NO_LIMIT)) return [];
-      const stat = kernelText(join(folder, 'memory.stat'));
-      const total = (...names: string[]) => sum(names.map((name) => fieldOf(stat, name)));
-      const used = v2
-        ? kernelNumber(join(folder, 'memory.current')) - total('active_file', 'inactive_file', 'slab_reclaimable')
-        : total('total_active_anon', 'total_inactive_anon', 'total_unevictable');
+      const capacity = this.memoryLimit(folder).limit;
+      if (capacity === Infinity || isCeiling(capacity)) return [];
+      const used = heldMemory(folder);
       return Number.isNaN(used) ? [] : { capacity, available: capacity - used };
     });
+  }
+
+  /** Empty until a pod has run in that cgroup. */
+  podsMemory(): PodsMemory[] {
+    return this.shared('memory')
+      .filter((folder) => ['kubepods', 'kubepods.slice'].includes(basename(folder)))
+      .map((folder) => ({ held: heldMemory(folder), ...this.memoryLimit(folder) }))
+      .filter(({ held }) => held >= 0);
+  }
+
+  /** The file cache within the agent's `memory.min`. `MemAvailable` counts it, although no pod can get it. */
+  protectedCache(): number {
+    const root = this.cgroupMounts().find(({ type }) => type === 'cgroup2')?.point;
+    if (root === undefined || this.hasMemoryV1()) return 0;
+    const top = /^0::\/([^/\n]+)/m.exec(kernelText(join(this.proc, 'self/cgroup')))?.[1];
+    if (top === undefined) return 0;
+    const kept = Math.min(...['memory.min', 'memory.current'].map((name) => kernelNumber(join(root, top, name))));
+    return kept > 0 ? Math.max(0, kept - heldMemory(join(root, top))) : 0;
+  }
+
+  private memoryLimit(folder: string): Pick<PodsMemory, 'file' | 'limit'> {
+    const file = join(folder, this.hasMemoryV1() ? 'memory.limit_in_bytes' : 'memory.max');
+    const limit = kernelNumber(file);
+    return { file, limit: limit < NO_LIMIT ? limit : Infinity };
+  }
+
+  private hasMemoryV1(): boolean {
+    return this.cgroupMounts().some(({ type, options }) => type === 'cgroup' && options.includes('memory'));
+  }
+
+  private cgroupMounts(): readonly KernelMount[] {
+    return (this.mounts ??= mountsIn(join(this.proc, 'self/mountinfo')).filter(({ type }) =>
+      type.startsWith('cgroup'),
+    ));
   }
 
   private place(container: Container): Place {
@@ -101,8 +153,7 @@ export class Cgroups {
       const path = (v1 ?? lines.find(([hierarchy]) => hierarchy === '0'))?.slice(2).join(':') ?? '';
       // The process may have exited and left its pid to another, so only a cgroup with the container's name counts.
       if (!path.includes(id)) continue;
-      this.mounts ??= mountsIn(join(this.proc, 'self/mountinfo')).filter(({ type }) => type.startsWith('cgroup'));
-      const mount = this.mounts.find(
+      const mount = this.cgroupMounts().find(
         ({ type, options, root }) => (v1 ? options.includes(controller) : type === 'cgroup2') && path.startsWith(root),
       );
       if (!mount) continue;
@@ -117,6 +168,15 @@ export class Cgroups {
     }
     return place;
   }
+}
+
+/** A cgroup's memory without its caches. Only cgroup v1 has the fields `total_…`. */
+function heldMemory(folder: string): number {
+  const stat = kernelText(join(folder, 'memory.stat'));
+  const total = (...names: string[]) => sum(names.map((name) => fieldOf(stat, name)));
+  return stat.includes('total_inactive_anon')
+    ? total('total_active_anon', 'total_inactive_anon', 'total_unevictable')
+    : kernelNumber(join(folder, 'memory.current')) - total('active_file', 'inactive_file', 'slab_reclaimable');
 }
 
 function foldersIn(folder: string): string[] {

@@ -40,6 +40,8 @@ export interface EvictionDeps {
   readonly readings: () => Promise<Readings>;
   /** Only the readings of the data directory's disk, which are cheap enough for every second. */
   readonly diskReadings?: () => Promise<Readings>;
+  /** Only the reading of memory, which waits for neither a disk nor the runtime. */
+  readonly memoryReadings?: (() => Readings) | undefined;
   /** Pods that run here, with what the runtime has of them. */
   readonly pods: () => readonly MeteredPod[];
   readonly meter: Pick<PodMeter, 'measure' | 'claimed'>;
@@ -61,8 +63,8 @@ export interface EvictionOptions {
   readonly transitionMs?: number;
 }
 
-/** A full disk stops the store, and the volumes are frozen 8 s later. A pod can fill it at once. */
-const DISK_LOOK_MS = 1_000;
+/** A pod can take all memory or disk space at once. Either stalls the store, and the volumes are frozen 8 s later. */
+const QUICK_LOOK_MS = 1_000;
 /** Grace of pods that a node in need ends, in seconds. */
 const GRACE_SECONDS = 1;
 /** The next pod is chosen when the last one is gone, or after this many milliseconds. */
@@ -105,25 +107,30 @@ export class EvictionManager implements Service {
   }
 
   start(): Promise<void> {
-    const look = () => {
-      void this.check()
+    const look = (known?: Readings) => {
+      void this.check(known)
         .then(() => this.deps.faults?.set('PressureUnchecked', undefined))
         .catch((error: unknown) => {
           this.deps.log.warn('failed to check node pressure', { error: errorText(error) });
           this.deps.faults?.set('PressureUnchecked', errorText(error));
         });
     };
-    const { clock, diskReadings } = this.deps;
-    let wasShort = false;
-    const lookAtDisk = async () => {
-      const readings = (await diskReadings?.()) ?? {};
-      const isShort = this.options.thresholds.some((threshold) => passed(threshold, readings));
-      if (isShort && !wasShort) look();
-      wasShort = isShort;
+    const { clock, diskReadings, memoryReadings } = this.deps;
+    const short = new Set<Threshold>();
+    const lookIfNewlyShort = (readings: Readings = {}) => {
+      const read = this.options.thresholds.filter(({ signal }) => readings[signal]);
+      if (read.some((one) => passed(one, readings) && !short.has(one))) look(readings);
+      for (const one of read) {
+        if (passed(one, readings)) short.add(one);
+        else short.delete(one);
+      }
     };
     const cancels = [
-      clock.interval(this.options.intervalMs ?? 10_000, look),
-      clock.interval(DISK_LOOK_MS, () => void this.alone('disk', lookAtDisk)),
+      clock.interval(this.options.intervalMs ?? 10_000, () => look()),
+      clock.interval(QUICK_LOOK_MS, () => {
+        lookIfNewlyShort(memoryReadings?.());
+        void this.alone('disk', async () => lookIfNewlyShort(await diskReadings?.()));
+      }),
     ];
     this.cancel = () => cancels.forEach((cancel) => cancel());
     return Promise.resolve();
@@ -158,17 +165,18 @@ export class EvictionManager implements Service {
   }
 
   /** Checks the node once. Work that an earlier check began is neither repeated nor waited for. */
-  async check(): Promise<void> {
+  async check(known?: Readings): Promise<void> {
     let met: Threshold[] = [];
-    await this.alone('readings', async () => {
-      const readings = await this.deps.readings();
+    const judge = (readings: Readings) => {
       met = this.options.thresholds.filter((threshold) => passed(threshold, readings));
       this.note(met);
       // Usually the images are on the disk of the data directory, and one search of it is enough.
       const diskOf = ({ signal }: Threshold) =>
         `${resourceOf(signal)} ${readings[signal]?.capacity} ${readings[signal]?.available}`;
       met = met.filter((one, at, all) => all.findIndex((other) => diskOf(other) === diskOf(one)) === at);
-    });
+    };
+    if (known) judge(known);
+    else await this.alone('readings', async () => judge(await this.deps.readings()));
     const relieve = async (condition: PressureCondition) => {
       for (const threshold of met) if (conditionOf(threshold.signal) === condition) await this.relieve(threshold);
     };
@@ -177,6 +185,12 @@ export class EvictionManager implements Service {
       this.alone('limits', () => this.endBreakers(this.deps.pods())),
       ...[...conditions].map((condition) => this.alone(condition, () => relieve(condition))),
     ]);
+  }
+
+  /** Evicts a running pod that has exhausted a resource without a threshold, unless another is being evicted. */
+  evictFor(pod: Stored<Pod>, resource: string): void {
+    if (isCritical(pod) || this.isEnding(this.deps.pods())) return;
+    this.end(pod, resource, `The node was low on resource: ${resource}. `);
   }
 
   private async alone(purpose: string, work: () => Promise<void>): Promise<void> {
@@ -209,7 +223,8 @@ export class EvictionManager implements Service {
 
   /** The reading, if the threshold is still passed. */
   private async stillShort(threshold: Threshold): Promise<Reading | undefined> {
-    const readings = await this.deps.readings();
+    const memory = threshold.signal === 'memory.available' ? this.deps.memoryReadings?.() : undefined;
+    const readings = memory ?? (await this.deps.readings());
     return passed(threshold, readings) && !this.isStopped ? readings[threshold.signal] : undefined;
   }
 
@@ -236,7 +251,7 @@ export class EvictionManager implements Service {
     if (!reading) return;
     const evictable = measured.filter(({ pod }) => !isCritical(pod));
     const [first] = ranked(culprits(evictable, threshold, reading), threshold);
-    if (first && !this.isEnding(pods())) this.end(first, threshold, reading);
+    if (first && !this.isEnding(pods())) this.end(first.pod, signal, evictionMessage(first, threshold, reading));
     report.note(shortage, await this.blame(measured, threshold, reading, isDisk && !first));
     if (first) return;
     this.deps.log.warn('eviction threshold met, but no eviction would help', { signal });
@@ -264,11 +279,10 @@ export class EvictionManager implements Service {
     return { pod: most.pod, text: `used the most: ${amount}${most.where}.` };
   }
 
-  private end(first: Candidate, threshold: Threshold, reading: Reading): void {
-    this.victim = { uid: first.pod.metadata.uid, sinceMs: this.deps.clock.monotonicMs() };
-    const message = evictionMessage(first, threshold, reading);
-    this.evictions?.inc({ eviction_signal: threshold.signal });
-    this.deps.evict(first.pod, { reason: 'Evicted', message, graceSeconds: GRACE_SECONDS, disruption: true });
+  private end(pod: Stored<Pod>, signal: string, message: string): void {
+    this.victim = { uid: pod.metadata.uid, sinceMs: this.deps.clock.monotonicMs() };
+    this.evictions?.inc({ eviction_signal: signal });
+    this.deps.evict(pod, { reason: 'Evicted', message, graceSeconds: GRACE_SECONDS, disruption: true });
   }
 
   /** Ends the pods that wrote more than they may. */

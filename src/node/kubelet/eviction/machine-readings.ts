@@ -41,7 +41,7 @@ export async function shareDisk(a: string | undefined, b: string | undefined): P
 export async function readMachine(dataDir: string, imageDir: string | undefined, cgroups: Cgroups): Promise<Readings> {
   const [nodefs, imagefs] = await Promise.all([readDisk(dataDir), readDisk(imageDir)]);
   const readings = {
-    'memory.available': tightest(memoryRoom(cgroups)),
+    ...readMemory(cgroups),
     'nodefs.available': nodefs.room,
     'nodefs.inodesFree': nodefs.inodes,
     'imagefs.available': imagefs.room,
@@ -51,6 +51,11 @@ export async function readMachine(dataDir: string, imageDir: string | undefined,
   return Object.fromEntries(Object.entries(readings).filter(([, reading]) => reading !== undefined));
 }
 
+export function readMemory(cgroups: Cgroups): Readings {
+  const room = tightest(memoryRoom(cgroups));
+  return room ? { 'memory.available': room } : {};
+}
+
 const tightest = (readings: readonly Reading[]) => readings.toSorted((a, b) => a.available - b.available).at(0);
 
 const isKnown = ({ available, capacity }: Reading) => Number.isFinite(available) && capacity > 0;
@@ -58,7 +63,8 @@ const isKnown = ({ available, capacity }: Reading) => Number.isFinite(available)
 /** What the kernel has left, and what each cgroup that pods share has. */
 export function memoryRoom(cgroups: Cgroups): Reading[] {
   const text = kernelText(`${cgroups.proc}/meminfo`);
-  const machine = { available: fieldOf(text, 'MemAvailable:') * 1024, capacity: fieldOf(text, 'MemTotal:') * 1024 };
+  const available = fieldOf(text, 'MemAvailable:') * 1024 - cgroups.protectedCache();
+  const machine = { available, capacity: fieldOf(text, 'MemTotal:') * 1024 };
   return [machine, ...cgroups.memoryRoom()].filter(isKnown);
 }
 

@@ -1,4 +1,5 @@
 /** What keeps this machine from running full: node-pressure eviction and the removal of unused images, put together. */
+import type { Service } from '../../../base/lifecycle.js';
 import type { Command } from '../../../platform/host/command.js';
 import { createEventRecorder, nodeReference } from '../../../client/event-recorder.js';
 import { ManagedImages } from '../../images/managed-images.js';
@@ -11,8 +12,9 @@ import type { Kubelet } from '../kubelet.js';
 import type { Image, Runtime } from '../../runtime/runtime.js';
 import type { NodeDeps } from '../node-kubelet.js';
 import { Cgroups } from './cgroups.js';
-import { readDisk, readMachine } from './machine-readings.js';
+import { readDisk, readMachine, readMemory } from './machine-readings.js';
 import { emptyCache, reclaim, type Spare } from './reclaim.js';
+import { MemoryCeiling } from './memory-ceiling.js';
 import { oomGauge } from './oom-gauge.js';
 import { bandwidthGauge, cpuGauge, logGauge, type LogVolume } from './rate-gauges.js';
 import { ShortageReport } from './shortage-report.js';
@@ -56,7 +58,7 @@ export interface EvictionSettings {
 
 export interface Eviction {
   readonly manager: EvictionManager;
-  readonly shortages: ShortageWatch;
+  readonly services: readonly Service[];
   readonly collector: ImageCollector;
   readonly managed: ManagedImages;
   /**
@@ -96,6 +98,9 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
     { directory: imageDir, remove: async (isEnough) => kubelet?.removeDeadContainers(isEnough) },
     { directory: imageDir, remove: () => collector.collectAll() },
   ];
+  const thresholds = parseThresholds(config.evictionHard);
+  const ofMemory = thresholds.find(({ signal }) => settings.ownsMachine && signal === 'memory.available');
+  const ceiling = new MemoryCeiling({ ...deps, cgroups }, ofMemory);
   const manager = new EvictionManager(
     {
       ...deps,
@@ -105,6 +110,7 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
         const { room, inodes } = settings.ownsMachine ? await readDisk(config.dataDir) : {};
         return { ...(room && { 'nodefs.available': room }), ...(inodes && { 'nodefs.inodesFree': inodes }) };
       },
+      memoryReadings: settings.ownsMachine ? () => readMemory(cgroups) : undefined,
       pods,
       report,
       meter: new PodMeter({ runtime, command, clock: deps.clock, cgroups, root: config.dataDir, imageDirectory }),
@@ -115,7 +121,7 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
       },
       onChange: parts.onChange,
     },
-    { thresholds: parseThresholds(config.evictionHard) },
+    { thresholds },
   );
   const gauges = [
     processGauge(cgroups),
@@ -128,7 +134,7 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
     logGauge(parts.logs),
   ];
   const shortages = new ShortageWatch(
-    { ...deps, report, pods: () => kubelet?.observed() ?? [] },
+    { ...deps, report, pods: () => kubelet?.observed() ?? [], evict: (pod, why) => manager.evictFor(pod, why) },
     settings.ownsMachine ? gauges : [],
   );
   const pressure = () => {
@@ -139,7 +145,8 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
       pids: conditions.has('PIDPressure'),
     });
   };
-  return { manager, shortages, collector, managed, pressure, manage: (given) => void (kubelet = given) };
+  const services = [manager, ceiling, shortages, collector];
+  return { manager, services, collector, managed, pressure, manage: (given) => void (kubelet = given) };
 }
 
 /**

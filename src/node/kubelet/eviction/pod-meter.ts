@@ -39,15 +39,12 @@ export class PodMeter {
    * written to any disk. Returns undefined when that cannot be determined.
    */
   async measure({ pod, containers }: MeteredPod, signal?: Signal): Promise<PodUse | undefined> {
-    const { runtime, cgroups, root } = this.deps;
+    const { cgroups, root } = this.deps;
     const none = { containers: new Map(), volumes: new Map() };
     if (signal === 'pid.available') return { ...none, count: sum(containers.map((one) => cgroups.tasks(one))) };
     try {
       if (signal === 'memory.available') {
-        const memory = async ({ id, state }: Container) => ({
-          ...NOTHING,
-          memoryBytes: (state === 'running' ? await runtime.stats(id) : undefined)?.memoryBytes ?? 0,
-        });
+        const memory = async (one: Container) => ({ ...NOTHING, memoryBytes: await this.memory(one) });
         return { ...none, containers: await byName(containers, memory) };
       }
       const imageDir = await this.deps.imageDirectory();
@@ -88,6 +85,13 @@ export class PodMeter {
       }
     }
     return total;
+  }
+
+  /** The runtime is asked last, because it takes seconds to answer on a machine without memory. */
+  private async memory(container: Container): Promise<number> {
+    if (container.state !== 'running') return 0;
+    const held = this.deps.cgroups.memory(container);
+    return Number.isNaN(held) ? ((await this.deps.runtime.stats(container.id))?.memoryBytes ?? 0) : held;
   }
 
   /** The container's own files and its logs, in the given unit. */

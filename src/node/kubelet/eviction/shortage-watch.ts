@@ -1,6 +1,6 @@
 /**
  * Names the pod behind a shortage that no eviction threshold covers. Each {@link Gauge} reads a few counters of the
- * machine, and pods are measured only while one of them is short. Nothing is evicted here.
+ * machine, and pods are measured only while one of them is short.
  */
 import type { Stored } from '../../../api/object.js';
 import type { Shortage } from '../../../api/problems/shortages.js';
@@ -20,6 +20,8 @@ export interface Scarcity {
   readonly describe: (amount: number, pod: Stored<Pod>) => string | undefined;
   /** Whether it is a problem even if no pod is the cause. A machine that is merely busy has none. */
   readonly isExhausted?: boolean;
+  /** The pod that uses most is evicted from this amount. Absent if other pods can live with the shortage. */
+  readonly eviction?: { readonly least: number; readonly resource: string } | undefined;
 }
 
 export interface Gauge {
@@ -41,6 +43,7 @@ export interface ShortageWatchDeps {
   readonly log: Logger;
   readonly pods: () => readonly MeteredPod[];
   readonly report: Pick<ShortageReport, 'note'>;
+  readonly evict: (pod: Stored<Pod>, resource: string) => void;
 }
 
 const INTERVAL_MS = 10_000;
@@ -104,6 +107,8 @@ export class ShortageWatch implements Service {
     const text = most && judged && most.amount >= judged.least ? scarcity.describe(most.amount, most.pod) : undefined;
     if (text !== undefined) report.note(gauge.shortage, { pod: most?.pod, text });
     else if (scarcity.isExhausted) report.note(gauge.shortage, NO_POD);
+    const { eviction } = scarcity;
+    if (most && eviction && most.amount >= eviction.least) this.deps.evict(most.pod, eviction.resource);
   }
 
   /** The average rates during the shortage; undefined while it is too young. */

@@ -11,6 +11,8 @@ import type { Gauge } from './shortage-watch.js';
 
 /** A table is exhausted from this share of its size. */
 const FULL = 0.9;
+/** From this share, a pod that has half of a table is named. */
+const TIGHT = 0.7;
 /** The share of an exhausted table from which a pod is its cause. */
 const LARGE = 0.1;
 
@@ -18,7 +20,7 @@ const LARGE = 0.1;
 export const processGauge = (cgroups: Cgroups): Gauge => ({
   shortage: 'ShortOfProcesses',
   look() {
-    const tight = processRoom(cgroups).filter(({ available, capacity }) => available < 0.3 * capacity);
+    const tight = processRoom(cgroups).filter(({ available, capacity }) => capacity - available > TIGHT * capacity);
     const capacity = Math.min(...tight.map((one) => one.capacity));
     if (tight.length === 0) return undefined;
     return {
@@ -45,6 +47,7 @@ async function sumOverProcesses(
 const openFiles = async (process: string) =>
   (await stat(join(process, 'fd'))).size || (await readdir(join(process, 'fd'))).length;
 
+/** One process stops at its own limit, before the table is full. A full table crashes the programs of other pods. */
 export const openFilesGauge = (cgroups: Cgroups): Gauge => ({
   shortage: 'ShortOfOpenFiles',
   look() {
@@ -52,10 +55,12 @@ export const openFilesGauge = (cgroups: Cgroups): Gauge => ({
     const [used = 0, , capacity = Infinity] = (rowsOf(kernelText(join(cgroups.proc, 'sys/fs/file-nr')))[0] ?? []).map(
       Number,
     );
-    if (used < FULL * capacity) return undefined;
+    if (used < TIGHT * capacity) return undefined;
+    const isExhausted = used >= FULL * capacity;
     return {
-      isExhausted: true,
-      least: LARGE * capacity,
+      isExhausted,
+      least: isExhausted ? LARGE * capacity : capacity / 2,
+      eviction: isExhausted ? { least: capacity / 2, resource: 'open-files' } : undefined,
       measure: (pod) => sumOverProcesses(cgroups, pod, openFiles),
       describe: (count) => `used the most: ${count} open files, of ${capacity}.`,
     };

@@ -123,6 +123,7 @@ describe('limits of what a pod writes', () => {
 describe('eviction manager', () => {
   let clock: ManualClock;
   let readings: Readings;
+  let fromDisk: () => Promise<Readings>;
   let pods: Stored<Pod>[];
   let uses: Record<string, PodUse>;
   let evicted: [string | undefined, Verdict][];
@@ -137,6 +138,7 @@ describe('eviction manager', () => {
   beforeEach(() => {
     clock = new ManualClock();
     readings = {};
+    fromDisk = () => Promise.resolve(readings);
     pods = [];
     uses = {};
     evicted = [];
@@ -150,8 +152,9 @@ describe('eviction manager', () => {
         clock,
         metrics,
         log: silentLogger,
-        readings: () => Promise.resolve(readings),
-        diskReadings: () => Promise.resolve(readings),
+        readings: () => fromDisk(),
+        diskReadings: () => fromDisk(),
+        memoryReadings: () => readings,
         pods: () => pods.map((one) => ({ pod: one, containers: [] })),
         meter: {
           measure: (one) => counting(one.pod.metadata.name).then(() => uses[one.pod.metadata.name]),
@@ -204,6 +207,20 @@ describe('eviction manager', () => {
     assert.deepEqual(
       evicted.map(([name]) => name),
       ['a'],
+    );
+  });
+
+  it('ends a pod that takes all memory within a second, while the disk and the runtime do not answer', async () => {
+    pods = [pod('database'), pod('hog')];
+    uses = { database: use(50 * MI), hog: use(GI) };
+    fromDisk = () => new Promise(() => undefined);
+    await manager.start();
+    await clock.advance(11_000);
+    readings = low('memory.available');
+    await clock.advance(1_000);
+    assert.deepEqual(
+      evicted.map(([name]) => name),
+      ['hog'],
     );
   });
 

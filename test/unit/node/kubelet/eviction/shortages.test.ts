@@ -1,13 +1,23 @@
 import assert from 'node:assert/strict';
-import { appendFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, linkSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  linkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { Pod } from '../../../../../src/api/types/core-v1.js';
 import { silentLogger } from '../../../../../src/base/log.js';
 import { Cgroups } from '../../../../../src/node/kubelet/eviction/cgroups.js';
 import { readMachine } from '../../../../../src/node/kubelet/eviction/machine-readings.js';
+import { MemoryCeiling } from '../../../../../src/node/kubelet/eviction/memory-ceiling.js';
 import { oomGauge } from '../../../../../src/node/kubelet/eviction/oom-gauge.js';
-import type { MeteredPod } from '../../../../../src/node/kubelet/eviction/pod-meter.js';
+import { PodMeter, type MeteredPod } from '../../../../../src/node/kubelet/eviction/pod-meter.js';
 import { bandwidthGauge, cpuGauge, logGauge } from '../../../../../src/node/kubelet/eviction/rate-gauges.js';
 import { ShortageReport } from '../../../../../src/node/kubelet/eviction/shortage-report.js';
 import { ShortageWatch, type Gauge } from '../../../../../src/node/kubelet/eviction/shortage-watch.js';
@@ -31,6 +41,7 @@ for (const version of [1, 2]) {
     let pods: MeteredPod[];
     let causes: Record<string, string | undefined>;
     let searches: number;
+    let evicted: string[];
 
     const put = (path: string, text: string | number) => {
       mkdirSync(dirname(join(root, path)), { recursive: true });
@@ -54,7 +65,10 @@ for (const version of [1, 2]) {
     /** Returns a function that lets ten seconds pass and checks. */
     const watching = (gauge: Gauge) => {
       const report = new ShortageReport({ clock, faults: { set: (fault, cause) => (causes[fault] = cause) } });
-      const watch = new ShortageWatch({ clock, log: silentLogger, report, pods: () => (searches++, pods) }, [gauge]);
+      const evict = (pod: Pod, resource: string) => evicted.push(`${pod.metadata.name}: ${resource}`);
+      const watch = new ShortageWatch({ clock, log: silentLogger, report, evict, pods: () => (searches++, pods) }, [
+        gauge,
+      ]);
       return async () => {
         await clock.advance(10_000);
         await watch.check();
@@ -65,7 +79,7 @@ for (const version of [1, 2]) {
 
     beforeEach(() => {
       root = mkdtempSync(join(tmpdir(), 'shortages-'));
-      [clock, pods, causes, searches] = [new ManualClock(), [], {}, 0];
+      [clock, pods, causes, searches, evicted] = [new ManualClock(), [], {}, 0, []];
       cgroups = new Cgroups(() => pods.flatMap(({ containers }) => containers), join(root, 'proc'));
       const type = either('cgroup cgroup rw,pids,memory,cpu,cpuacct,blkio', 'cgroup2 cgroup2 rw');
       put('proc/self/mountinfo', `30 20 0:26 / ${root}/cgroup rw shared:4 - ${type}`);
@@ -89,6 +103,49 @@ for (const version of [1, 2]) {
       const readings = await readMachine(root, undefined, cgroups);
       assert.deepEqual(readings['pid.available'], { available: 5, capacity: 500 });
       assert.deepEqual(readings['memory.available'], { available: 300 * MI, capacity: 1000 * MI });
+    });
+
+    describe('the ceiling of all pods’ memory', () => {
+      const file = `cgroup/host/kubepods/${either('memory.limit_in_bytes', 'memory.max')}`;
+      const limit = () => readFileSync(join(root, file), 'utf8').trim();
+      const threshold = { signal: 'memory.available', share: undefined, amount: 96 * MI } as const;
+      const ceiling = () => new MemoryCeiling({ clock, log: silentLogger, cgroups }, threshold);
+      /** The limit that a new agent leaves. All three figures are in MiB. */
+      const limitWith = async (held: number, available: number) => {
+        put('cgroup/host/kubepods/memory.current', held * MI);
+        put('cgroup/host/kubepods/memory.stat', either(`total_inactive_anon ${held * MI}`, ''));
+        put('proc/meminfo', `MemTotal:  8388608 kB\nMemAvailable:  ${available * 1024} kB`);
+        await ceiling().adjust();
+        return Math.round(Number(limit()) / MI);
+      };
+      beforeEach(() => put(file, either('9223372036854771712', 'max')));
+
+      it('follows the memory of the other programs, and is lifted at a stop', async () => {
+        assert.equal(await limitWith(1000, 6048), 7000);
+        assert.equal((await readMachine(root, undefined, cgroups))['memory.available']?.available, 6048 * MI);
+        assert.equal(await limitWith(3000, 4043), 7000);
+        assert.equal(await limitWith(3000, 3048), 6000);
+        assert.equal(await limitWith(5000, 10), 6000, 'a lower limit would kill a process');
+        assert.equal(await limitWith(100, 500), 4096);
+        assert.equal(await limitWith(1000, 6048), 7000);
+        await ceiling().stop();
+        assert.equal(limit(), either('-1', 'max'));
+      });
+
+      it('leaves an administrator’s limit', async () => {
+        put(file, 2048 * MI);
+        assert.equal(await limitWith(1000, 6048), 2048);
+        await ceiling().stop();
+        assert.equal(limit(), String(2048 * MI));
+      });
+
+      it('does not count the cache that cgroup v2 keeps for the agent', async () => {
+        put('proc/self/cgroup', '0::/system.slice/skein.service');
+        put('cgroup/system.slice/memory.min', 500 * MI);
+        put('cgroup/system.slice/memory.current', 900 * MI);
+        put('cgroup/system.slice/memory.stat', `active_file ${600 * MI}`);
+        assert.equal(await limitWith(1000, 6048), either(7000, 6800));
+      });
     });
 
     it('names a pod that has most processes, and measures no pod while there are enough', async () => {
@@ -171,6 +228,29 @@ for (const version of [1, 2]) {
       put('proc/sys/fs/file-nr', '35\t0\t100');
       await clock.advance(60_000);
       assert.equal(await check(), undefined);
+    });
+
+    it('evicts a pod for open files only when the table is full', async () => {
+      const check = watching(openFilesGauge(cgroups));
+      for (let fd = 0; fd < 60; fd++) put(`proc/2/fd/${fd}`, '');
+      put('proc/sys/fs/file-nr', '80\t0\t100');
+      assert.match((await check()) ?? '', /^Pod shop.hog used the most/);
+      put('proc/sys/fs/file-nr', '95000\t0\t100000');
+      await check();
+      assert.deepEqual(evicted, []);
+      put('proc/sys/fs/file-nr', '95\t0\t100');
+      await check();
+      assert.deepEqual(evicted, ['hog: open-files']);
+    });
+
+    it('measures a pod’s memory without its caches, and without asking the runtime', async () => {
+      const hangs = () => new Promise<never>(() => undefined);
+      const runtime = { stats: hangs, diskUse: hangs };
+      const meter = new PodMeter({ runtime, command: noProcess, clock, cgroups, root, imageDirectory: hangs });
+      put(`${groupOf('database')}/${either('memory.usage_in_bytes', 'memory.current')}`, 500 * MI);
+      put(`${groupOf('database')}/memory.stat`, either(`total_inactive_anon ${40 * MI}`, `active_file ${460 * MI}`));
+      const use = await meter.measure(pods[0]!, 'memory.available');
+      assert.equal(use?.containers.get('c')?.memoryBytes, 40 * MI);
     });
 
     it('names the pod that opens the connections, and not the one that accepts them', async () => {
