@@ -10,8 +10,11 @@ export const OOM_SCORE = -900;
 /** Ten times the default of cgroup v2. */
 export const IO_WEIGHT = 1_000;
 
-/** The memory that is never reclaimed from the agent, which would otherwise wait for the disk to read its code. */
-export const protectedMebibytes = (): number => Math.min(512, Math.floor(usableMemoryBytes() / 4 / 2 ** 20));
+/**
+ * The memory that is never reclaimed from the agent, which would otherwise wait for the disk to read its code. What the
+ * agent and the runtime do not need of it is lost to pods.
+ */
+export const protectedMebibytes = (): number => Math.min(320, Math.floor(usableMemoryBytes() / 4 / 2 ** 20));
 
 /** The cgroup that an agent moves to if it was started in the root cgroup, which can have no settings. */
 const OWN_CGROUP = 'skein-agent';
