@@ -56,7 +56,7 @@ function adminDeps(peer: Peer, features: PeerFeatures): Omit<AdminDeps, 'importI
   return {
     ...joinEndpoints({ ...joining, tls: () => peer.certificates.tls }, config),
     removePeer: (name, force) => fresh().then(() => removeMachine(joining, name, force)),
-    caPem: () => keyring.ca.certPem,
+    caPem: () => keyring.ca.bundlePem,
     status: () => ({
       ...describeStatus(identity.clusterId, replica, mesh, clock.monotonicMs(), warningTexts(features.warnings())),
       kubernetes: release.state,

@@ -61,7 +61,7 @@ const CREATE_REQUEST = {
 export interface Authority {
   readonly identity: Pick<NodeIdentity, 'clusterCidr' | 'serviceCidr'>;
   readonly keyring: Pick<Keyring, 'trustedPem' | 'onKeysChange'> & {
-    readonly ca: Pick<ClusterCa, 'signRequest' | 'certPem'>;
+    readonly ca: Pick<ClusterCa, 'signRequest' | 'bundlePem'>;
   };
   readonly ipv6?: PodCidrAllocatorDeps['ipv6'];
 }
@@ -164,7 +164,7 @@ function roleFactories(
         kubeletNodes: {
           apiEndpoints,
           facts: () => ({
-            caPem: keyring.ca.certPem,
+            caPem: keyring.ca.bundlePem,
             kubernetesVersion: `v${VERSION.major}.${VERSION.minor}.0`,
             clusterCidr,
             serviceCidr,

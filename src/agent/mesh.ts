@@ -35,7 +35,7 @@ export function createMesh(
   own: Omit<PeerAttributes, 'address'>,
 ): Mesh {
   const { identity, peers } = enrolment;
-  const admission = meshAdmission(base.clock, identity, address, gate);
+  const admission = meshAdmission(identity, address, gate);
   const isolation = new Isolation(base);
   const announced = () => [`${address.current}:${config.p2pPort}`];
   const transport = new Libp2pTransport(base, {

@@ -101,7 +101,10 @@ export class HollowCluster {
     const frontProxy = { isCurrent: () => true, authorityPem: () => Promise.resolve('a certificate') };
     const metricsApis = { versions: () => [], get: () => Promise.reject(new Error('no metrics')) } as never;
     const api = { ...pipeline, frontProxy, metricsApis, clientFor: fencedClients(replica, pipeline, base.random) };
-    const ca = { certPem: IDENTITY.caCertPem, signRequest: () => Promise.reject(new Error('nothing is signed here')) };
+    const ca = {
+      bundlePem: IDENTITY.caCertPem,
+      signRequest: () => Promise.reject(new Error('nothing is signed here')),
+    };
     const keyring = { ca, trustedPem: ca.certPem, onKeysChange: () => () => undefined };
     const fail = (error: unknown) => log.error('the control plane ended', { error: String(error) });
     const control = createControlPlane(

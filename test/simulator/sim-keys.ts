@@ -49,7 +49,7 @@ export class SimKeys implements KeyHolder {
 
   get ca() {
     const signRequest = () => Promise.reject(new Error('nothing is signed in a simulation'));
-    return { certPem: this.files.active, hash: this.files.active, signRequest };
+    return { certPem: this.files.active, bundlePem: this.files.active, hash: this.files.active, signRequest };
   }
 
   get newest() {

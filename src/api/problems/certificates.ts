@@ -80,7 +80,9 @@ export function certificateRule(): (world: World) => Problem[] {
 function caProblems({ list, nowMs }: World): Problem[] {
   const root = list(CONFIGMAPS, 'kube-system').find(({ metadata }) => metadata.name === 'kube-root-ca.crt');
   const pem = root?.data?.['ca.crt'];
-  const diagnosis = expiry(pem ? validityOf(pem) : null, CA_NOTICE_MS, nowMs);
+  // A renewal follows the first certificate.
+  const last = pem?.slice(Math.max(0, pem.lastIndexOf('-----BEGIN CERTIFICATE-----')));
+  const diagnosis = expiry(last ? validityOf(last) : null, CA_NOTICE_MS, nowMs);
   const remedy = 'Replace the CA with `skein rotate`.';
   return diagnosis ? [problem({ ...diagnosis, rule: 'CertificateExpiring', about: CLUSTER, remedy })] : [];
 }

@@ -1,5 +1,4 @@
 /** What a peer shows when it meets another, and whom it admits to the mesh. */
-import type { Clock } from '../../base/clock.js';
 import type { MeshKeySet } from '../mesh.js';
 import type { PeerAllowlist } from '../peer-allowlist.js';
 import type { MachineAddress } from '../../platform/host/machine-address.js';
@@ -18,7 +17,6 @@ export interface MeshEnrolment extends Pick<Enrolment, 'peers' | 'joinedFrom'> {
 }
 
 export function meshAdmission(
-  clock: Clock,
   identity: MeshEnrolment['identity'],
   address: Pick<MachineAddress, 'all' | 'has'>,
   gate: PeerAllowlist,
@@ -26,7 +24,7 @@ export function meshAdmission(
   let shown: Pick<NodeIdentity, 'membership'> = identity;
   let accepted: readonly MeshKeySet[] = [identity];
   const verify = (peerId: string, hello: Uint8Array, { caCertPem }: MeshKeySet) =>
-    verifyHello({ clusterId: identity.clusterId, caCertPem }, peerId, hello, clock.nowMs());
+    verifyHello({ clusterId: identity.clusterId, caCertPem }, peerId, hello);
   const instance = readMachineInstance();
   const ownHosts = () => address.all.filter((ip) => address.has(ip));
   return {

@@ -44,7 +44,7 @@ async function open(log: Logger, store: FileStore) {
   }
   const ca = await ClusterCa.load(base, certPem, keyPem);
   const issued = await ca.issueServing({ nodeName: NAME, addresses: [], peerId: NAME, lifeMs: CERTIFICATE_MS });
-  const tls = { key: issued.keyPem, cert: issued.certPem, ca: certPem };
+  const tls = { key: issued.keyPem, cert: issued.certPem, ca: ca.bundlePem };
   const links = new LinkManager({
     ...base,
     store,

@@ -2,7 +2,6 @@
  * The steps of a key rotation on a witness, which gets a new CA certificate, handshake keys and membership record, and
  * no secret.
  */
-import type { Clock } from '../../base/clock.js';
 import type { Mesh } from '../../cluster/mesh.js';
 import type { KeyHolder } from './participant.js';
 import type { HeldKeys } from './steps.js';
@@ -15,7 +14,7 @@ export class WitnessKeys implements KeyHolder {
   held: HeldKeys;
 
   constructor(
-    private readonly deps: { readonly clock: Clock; readonly mesh: Pick<Mesh, 'useKeys' | 'peerMesh'> },
+    private readonly deps: { readonly mesh: Pick<Mesh, 'useKeys' | 'peerMesh'> },
     private readonly dataDir: string,
     private identity: WitnessIdentity,
   ) {
@@ -31,8 +30,8 @@ export class WitnessKeys implements KeyHolder {
       typeof membership === 'string';
     if (!isWhole) throw new Error('the keys that a peer sent are incomplete');
     const other: WitnessGrant = { caCertPem, prologue, tag, membership };
-    const { clock, mesh } = this.deps;
-    const expected = { clusterId: this.identity.clusterId, peerId: mesh.peerMesh.selfId, nowMs: clock.nowMs() };
+    const { mesh } = this.deps;
+    const expected = { clusterId: this.identity.clusterId, peerId: mesh.peerMesh.selfId };
     const check = checkMembership(caCertPem, keysIn(other).membership, expected);
     if (!check.ok) throw new Error(`the keys that a peer sent are not for this witness: ${check.reason}`);
     await this.change({ rotation: { id, stage: 'trusting', peers, other } });

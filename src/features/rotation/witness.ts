@@ -26,7 +26,7 @@ export function createWitnessRotation(
     load: async () => {
       const { RotationParticipant } = await import('./participant.js');
       const { WitnessKeys } = await import('./witness-keys.js');
-      const keys = new WitnessKeys({ ...base, mesh }, dataDir, identity);
+      const keys = new WitnessKeys({ mesh }, dataDir, identity);
       return { participant: new RotationParticipant({ ...rotationDeps, keys, gate, transport: mesh.transport }) };
     },
   });

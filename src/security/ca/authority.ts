@@ -24,6 +24,7 @@ import {
 } from '@peculiar/x509';
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
+import { bundleOf } from '../../platform/net/tls-renewals.js';
 import { alternativeNames, subjectName, type CertificateNames } from './certificate-names.js';
 import { usageExtensions } from './certificate-usages.js';
 import { peerUri } from './peer-uri.js';
@@ -37,15 +38,15 @@ import {
   newKeyPair,
   SIGNING_ALGORITHM,
 } from './pem.js';
+import { CA_LIFE_MS, dueEndMs, renewedCertificate } from './renewal.js';
 
 const HOUR_MS = 3_600_000;
 const YEAR_MS = 365 * 24 * HOUR_MS;
 /**
  * Certificates are backdated, because clocks differ, and some are hours ahead until they are corrected. An authority
- * cannot be recreated, so it is backdated by a year.
+ * is backdated by a year.
  */
 const CA_BACKDATE_MS = YEAR_MS;
-const CA_LIFE_MS = 10 * YEAR_MS;
 
 export interface CertificatePem {
   readonly certPem: string;
@@ -90,12 +91,29 @@ export const ADMIN: ClientRequest = { commonName: 'kubernetes-admin', organizati
 
 export class ClusterCa {
   private constructor(
+    /** The first certificate. It identifies the CA, also after it has expired. */
     readonly certPem: string,
     readonly keyPem: string,
-    private readonly certificate: X509Certificate,
+    private readonly first: X509Certificate,
     private readonly key: webcrypto.CryptoKey,
     private readonly deps: { readonly clock: Clock; readonly random: Random },
+    /** The certificate that is valid now. */
+    private readonly certificate = first,
   ) {}
+
+  /** What clients must trust: the first certificate, and its renewal if there is one. */
+  get bundlePem(): string {
+    return this.certificate === this.first ? this.certPem : bundleOf([this.certPem, this.certificate.toString('pem')]);
+  }
+
+  /** This CA with the certificate that is due now; the same object if it has that already. */
+  async renewed(): Promise<ClusterCa> {
+    const { certPem, keyPem, first, key, deps } = this;
+    const endMs = dueEndMs(first, deps.clock.nowMs());
+    if (endMs === this.certificate.notAfter.getTime()) return this;
+    const due = endMs === first.notAfter.getTime() ? first : await renewedCertificate(first, keyPem, endMs);
+    return new ClusterCa(certPem, keyPem, first, key, deps, due);
+  }
 
   /** What tokens pin: SHA-256 of the certificate, base64url. */
   get hash(): string {
@@ -143,10 +161,10 @@ export class ClusterCa {
     return new ClusterCa(certificate.toString('pem'), keyPem, certificate, keys.privateKey, deps);
   }
 
-  /** Takes an authority from PEM. Throws when certificate and key do not belong together. */
+  /** Takes an authority from PEM, renewed if that is due. Throws when certificate and key do not belong together. */
   static async load(deps: { clock: Clock; random: Random }, certPem: string, keyPem: string): Promise<ClusterCa> {
     if (!keyMatches(certPem, keyPem)) throw new Error("the cluster's CA certificate and key do not belong together");
-    return new ClusterCa(certPem, keyPem, new X509Certificate(certPem), await importKey(keyPem), deps);
+    return new ClusterCa(certPem, keyPem, new X509Certificate(certPem), await importKey(keyPem), deps).renewed();
   }
 
   /**

@@ -4,7 +4,7 @@
  * the cluster's own, since everybody may have a certificate of that one in which he chose his name. Its key is derived
  * from the cluster's secret, so any peer can sign for itself, alone and after a restart.
  */
-import type { Clock } from '../../base/clock.js';
+import { isTakenBack, type Clock } from '../../base/clock.js';
 import { DerivedKeys, type SecretSource } from '../../base/derived-keys.js';
 import { bundleOf, certificatesIn } from '../../platform/net/tls-renewals.js';
 import { derivedPrivateKey } from './derived-key.js';
@@ -50,7 +50,7 @@ export class FrontProxy {
 class Authority {
   private readonly keyPem: string;
   private made: Promise<ClusterCa> | undefined;
-  private client: (CertificatePem & { readonly dueMs: number }) | undefined;
+  private client: (CertificatePem & { readonly madeMs: number; readonly dueMs: number }) | undefined;
 
   constructor(
     private readonly deps: Deps,
@@ -73,15 +73,17 @@ class Authority {
   }
 
   async credentials(): Promise<CertificatePem> {
-    if (this.client === undefined || this.deps.clock.nowMs() > this.client.dueMs) {
+    const nowMs = this.deps.clock.nowMs();
+    if (this.client === undefined || nowMs > this.client.dueMs || isTakenBack(this.client.madeMs, nowMs)) {
       const ca = await this.authority();
       const issued = await ca.issueClient({ commonName: FRONT_PROXY_CLIENT, organizations: [] });
-      this.client = { ...issued, dueMs: renewalDueMs(issued.certPem) };
+      this.client = { ...issued, madeMs: nowMs, dueMs: renewalDueMs(issued.certPem) };
     }
     return this.client;
   }
 
-  private authority(): Promise<ClusterCa> {
+  private async authority(): Promise<ClusterCa> {
+    if (this.made && renewalDue((await this.made).certPem, this.deps.clock.nowMs())) this.made = undefined;
     return (this.made ??= ClusterCa.ofKey(this.deps, this.keyPem, AUTHORITY));
   }
 }

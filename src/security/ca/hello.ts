@@ -59,7 +59,6 @@ export function verifyHello(
   identity: Pick<NodeIdentity, 'clusterId' | 'caCertPem'>,
   peerId: string,
   hello: Uint8Array,
-  nowMs: number,
 ):
   | ({
       readonly ok: true;
@@ -87,7 +86,7 @@ export function verifyHello(
   } catch {
     return { ok: false, reason: 'its hello cannot be read' };
   }
-  const check = checkMembership(identity.caCertPem, record, { clusterId: identity.clusterId, peerId, nowMs });
+  const check = checkMembership(identity.caCertPem, record, { clusterId: identity.clusterId, peerId });
   if (!check.ok) return check;
   const { nodeName, witness } = check.record;
   return { ok: true, nodeName, addresses, ...(witness ? { witness } : {}), ...said };

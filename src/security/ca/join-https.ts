@@ -1,9 +1,11 @@
 /** The HTTPS requests of a machine that joins. */
+import { X509Certificate } from 'node:crypto';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
 import type { Socket } from 'node:net';
 import { connect as tlsConnect, type ConnectionOptions } from 'node:tls';
 import type { Clock } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
+import { bundleOf, certificatesIn } from '../../platform/net/tls-renewals.js';
 import { CA_PATH, MAX_JOIN_BODY_BYTES } from './join-protocol.js';
 import { certificateHash } from './pem.js';
 import { JoinError } from './token.js';
@@ -26,19 +28,26 @@ export interface JoinResponse {
   readonly localAddress: string | undefined;
 }
 
+/** The first certificate and its renewal. Those of other keys are dropped, because the token does not vouch for them. */
+function firstAuthorityIn(bundle: string): string | undefined {
+  try {
+    const all = certificatesIn(bundle).slice(0, 2);
+    const { publicKey } = new X509Certificate(all[0] ?? '');
+    // Each is written anew, so that no text beside it is trusted.
+    const parsed = all.map((pem) => new X509Certificate(pem));
+    return bundleOf(parsed.filter((one) => one.publicKey.equals(publicKey)).map((one) => one.toString()));
+  } catch {
+    return undefined;
+  }
+}
+
 /** The first step sends nothing, and trusts the response only if the token pins it. */
 export async function fetchCa(clock: Clock, route: JoinRoute, caHash: string): Promise<string> {
   const { address } = route;
   const { status, body } = await exchange(clock, route, CA_PATH, undefined, { rejectUnauthorized: false });
-  const pem = Buffer.from(body).toString();
-  let hash: string | undefined;
-  try {
-    hash = status === 200 ? certificateHash(pem) : undefined;
-  } catch {
-    hash = undefined;
-  }
-  if (hash === undefined) throw new JoinError('unreachable', `${address} is not a peer of a skein cluster`);
-  if (hash !== caHash)
+  const pem = status === 200 ? firstAuthorityIn(Buffer.from(body).toString()) : undefined;
+  if (pem === undefined) throw new JoinError('unreachable', `${address} is not a peer of a skein cluster`);
+  if (certificateHash(pem) !== caHash)
     throw new JoinError('hash-mismatch', `the CA of the cluster at ${address} is not the one that the join token pins`);
   return pem;
 }

@@ -9,7 +9,7 @@ export interface MembershipRecord {
   readonly clusterId: string;
   readonly nodeName: string;
   readonly peerId: string;
-  /** Milliseconds since the epoch. */
+  /** Only earlier releases check these times. A record counts until its peer is revoked or the CA's key is replaced. */
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
   /** The peer votes and keeps the log, and is trusted with no secret. */
@@ -29,11 +29,11 @@ export function signMembership(caKeyPem: string, record: MembershipRecord): Uint
   return packr.pack([1, payload, signature]);
 }
 
-/** Checks the signature, the times, and that the record is of this cluster and about that peer. */
+/** Checks the signature, and that the record is of this cluster and about that peer. */
 export function checkMembership(
   caCertPem: string,
   signed: Uint8Array,
-  expected: { readonly clusterId: string; readonly peerId: string; readonly nowMs: number },
+  expected: { readonly clusterId: string; readonly peerId: string },
 ): RecordCheck {
   const refuse = (reason: string) => ({ ok: false as const, reason });
   let record: MembershipRecord;
@@ -49,7 +49,5 @@ export function checkMembership(
   }
   if (record.clusterId !== expected.clusterId) return refuse('its membership record is of another cluster');
   if (record.peerId !== expected.peerId) return refuse('its membership record is about another peer');
-  // The start of validity is not checked: a record from the future was signed before a clock was set back.
-  if (expected.nowMs > record.notAfterMs) return refuse('its membership record has expired');
   return { ok: true, record };
 }

@@ -89,6 +89,7 @@ export class Certificates implements Service, TlsRenewals {
    * directory is this agent's: a second one started by mistake must not spoil it for the first.
    */
   async start(): Promise<void> {
+    await this.keyring.renew();
     await this.writeAdmin();
     const look = () => void this.refresh();
     this.cancels = [
@@ -125,6 +126,7 @@ export class Certificates implements Service, TlsRenewals {
       const { dataDir, request, apiUrl, lifeMs } = this.settings;
       const { admin } = this;
       const { keyring } = this;
+      await keyring.renew();
       const isOutdated = admin?.apiUrl !== apiUrl() || admin.caPem !== keyring.trustedPem;
       if (admin && (isOutdated || renewalDue(admin.certPem, clock.nowMs()))) await this.writeAdmin();
       const before = keyring.identity.certPem;

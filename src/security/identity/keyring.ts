@@ -12,20 +12,23 @@ import type { KeySet, NodeIdentity } from '../ca/identity-store.js';
 interface Snapshot {
   readonly identity: NodeIdentity;
   readonly ca: ClusterCa;
+  /** The CA of the keys that a rotation trusts besides, once it is loaded. */
+  readonly otherCa: ClusterCa | undefined;
   readonly trusted: readonly KeySet[];
   readonly trustedPem: string;
   readonly secrets: SecretSet;
 }
 
-function snapshotOf(identity: NodeIdentity, ca: ClusterCa): Snapshot {
+function snapshotOf(identity: NodeIdentity, ca: ClusterCa, otherCa?: ClusterCa): Snapshot {
   const { other, stage } = identity.rotation ?? {};
   const others = other ? [other] : [];
   const trusted = stage === 'trusting' ? [identity, ...others] : [...others, identity];
   return {
     identity,
     ca,
+    otherCa,
     trusted,
-    trustedPem: other ? bundleOf([identity.caCertPem, other.caCertPem]) : identity.caCertPem,
+    trustedPem: other ? bundleOf([ca.bundlePem, otherCa?.bundlePem ?? other.caCertPem]) : ca.bundlePem,
     secrets: { active: identity.clusterSecret, trusted: trusted.map(({ clusterSecret }) => clusterSecret) },
   };
 }
@@ -68,7 +71,7 @@ export class Keyring {
 
   readonly secrets = (): SecretSet => this.now.secrets;
 
-  /** Called when another key set is active or trusted; not when only this peer's certificate was renewed. */
+  /** Called when another key set is active or trusted, or a CA was renewed; not for this peer's own certificate. */
   onKeysChange(listener: () => void): () => void {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);
@@ -79,13 +82,23 @@ export class Keyring {
     const done = this.changing.then(async () => {
       const before = this.now;
       const identity = await change(before.identity);
-      if (identity === before.identity) return;
-      const { caCertPem, caKeyPem } = identity;
-      const isSame = caCertPem === before.identity.caCertPem;
-      this.now = snapshotOf(identity, isSame ? before.ca : await ClusterCa.load(this.deps, caCertPem, caKeyPem));
+      const other = identity.rotation?.other;
+      const [ca, otherCa] = [await this.caOf(identity), other && (await this.caOf(other))];
+      if (identity === before.identity && ca === before.ca && otherCa === before.otherCa) return;
+      this.now = snapshotOf(identity, ca, otherCa);
       if (this.now.trustedPem !== before.trustedPem) for (const listener of this.listeners) listener();
     });
     this.changing = done.catch(() => undefined);
     return done;
+  }
+
+  /** Renews the certificates of the CAs if that is due. */
+  renew(): Promise<void> {
+    return this.update((identity) => Promise.resolve(identity));
+  }
+
+  private caOf({ caCertPem, caKeyPem }: KeySet): Promise<ClusterCa> {
+    const loaded = [this.now.ca, this.now.otherCa].find((one) => one?.certPem === caCertPem);
+    return loaded ? loaded.renewed() : ClusterCa.load(this.deps, caCertPem, caKeyPem);
   }
 }

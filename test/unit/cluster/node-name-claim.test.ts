@@ -132,7 +132,7 @@ describe('two machines of one name', () => {
     assert.ok(existsSync(join(dataDir, NAME_TAKEN_FILE)));
     const renamed = await start('shelf');
     assert.deepEqual([renamed.nodeName, renamed.peerId, renamed.clusterId], ['shelf', first.peerId, first.clusterId]);
-    const verdict = verifyHello(first, first.peerId, membershipHello(renamed, []), Date.now());
+    const verdict = verifyHello(first, first.peerId, membershipHello(renamed, []));
     assert.ok(verdict.ok && verdict.nodeName === 'shelf');
     assert.equal((await start('third')).nodeName, 'shelf');
   });

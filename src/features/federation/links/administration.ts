@@ -139,7 +139,8 @@ export class Administration {
     const trust = ({ ca }: Message) => {
       const pinned = authoritiesIn(ca).find((certificate) => hashOf(certificate) === token.caHash);
       if (!pinned) throw badRequest('its CA is not the one in the token');
-      return { ca: pinned.toString() };
+      const withRenewal = authoritiesIn(ca).filter(({ publicKey }) => publicKey.equals(pinned.publicKey));
+      return { ca: withRenewal.map((certificate) => certificate.toString()).join('') };
     };
     const attempt = (address: string, signal: AbortSignal) => dial(address, { redeem: true }, trust, signal);
     const { socket, address } = await dialAny(clock, token.addresses, attempt, new AbortController().signal).catch(

@@ -25,7 +25,7 @@ import {
 } from '../../../../src/security/ca/identity-store.js';
 import { join, joinAsWitness } from '../../../../src/security/ca/join-client.js';
 import { CA_PATH, JOIN_PATH, WITNESS_PATH } from '../../../../src/security/ca/join-protocol.js';
-import { handleJoin, type JoinServerDeps } from '../../../../src/security/ca/join-server.js';
+import { handleJoin, issueMembership, type JoinServerDeps } from '../../../../src/security/ca/join-server.js';
 import { peerIn } from '../../../../src/security/ca/peer-uri.js';
 import { certificateHash, isSignedBy, renewalDue } from '../../../../src/security/ca/pem.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
@@ -142,7 +142,7 @@ describe('joining a cluster', () => {
       assert.ok(certificate.checkHost(name), name);
     for (const ip of ['127.0.0.1', '10.96.0.1']) assert.ok(certificate.checkIP(ip), ip);
     assert.deepEqual(certificate.keyUsage, ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2']);
-    const judged = verifyHello(founder, 'peer-beta', membershipHello(identity, ['10.0.0.2:7443']), Date.now());
+    const judged = verifyHello(founder, 'peer-beta', membershipHello(identity, ['10.0.0.2:7443']));
     const formats = { oldest: 1, newest: 1 };
     assert.deepEqual(judged, { ok: true, nodeName: 'beta', addresses: ['10.0.0.2:7443'], formats, level: 1 });
   });
@@ -179,7 +179,7 @@ describe('joining a cluster', () => {
     ]);
     assert.equal(reply.prologue, Buffer.from([4, 2]).toString('base64'));
     const identity = { membership: Buffer.from(reply.membership, 'base64') };
-    const judged = verifyHello(founder, 'peer-beta', membershipHello(identity, []), Date.now());
+    const judged = verifyHello(founder, 'peer-beta', membershipHello(identity, []));
     assert.ok(judged.ok && judged.witness);
     knowsWitnesses = false;
     try {
@@ -318,15 +318,16 @@ describe('joining a cluster', () => {
     );
   });
 
-  it('knows forged, foreign, stolen and expired membership records', async () => {
+  it('knows forged, foreign and stolen membership records, and accepts old ones', async () => {
     const hello = membershipHello(founder, []);
-    const judge = (by: NodeIdentity, peerId: string, bytes: Uint8Array, nowMs = Date.now()) => {
-      const result = verifyHello(by, peerId, bytes, nowMs);
+    const judge = (by: NodeIdentity, peerId: string, bytes: Uint8Array) => {
+      const result = verifyHello(by, peerId, bytes);
       return result.ok ? 'ok' : result.reason;
     };
     assert.equal(judge(founder, 'peer-alpha', hello), 'ok');
     assert.match(judge(founder, 'peer-beta', hello), /another peer/);
-    assert.match(judge(founder, 'peer-alpha', hello, Date.now() + 11 * 365 * 86_400_000), /expired/);
+    const membership = issueMembership(serverDeps.ca, founder.clusterId, founder, Date.now() - 11 * 365 * 86_400_000);
+    assert.equal(judge(founder, 'peer-alpha', membershipHello({ ...founder, membership }, [])), 'ok');
     assert.match(judge(founder, 'peer-alpha', Buffer.from('{')), /cannot be read/);
     const stranger = await foundCluster(deps, founderKeys, { ...network, addresses: [] });
     assert.match(judge(stranger, 'peer-alpha', hello), /not signed/);
@@ -399,8 +400,7 @@ describe('a cluster founded while the clock was hours ahead', () => {
     for (const pem of [identity.caCertPem, identity.certPem])
       assert.ok(Date.parse(new X509Certificate(pem).validFrom) < nowMs - 3_600_000);
     assert.equal(renewalDue(identity.certPem, nowMs), false);
-    assert.equal(verifyHello(identity, identity.peerId, membershipHello(identity, []), nowMs).ok, true);
-    assert.equal(verifyHello(identity, identity.peerId, membershipHello(identity, []), nowMs - 86_400_000).ok, true);
+    assert.equal(verifyHello(identity, identity.peerId, membershipHello(identity, [])).ok, true);
     // Days ahead: its authority still counts, and the peer makes itself another certificate.
     assert.equal(renewalDue(identity.certPem, nowMs - 5 * 86_400_000), true);
   });
