@@ -200,6 +200,12 @@ export const agentConfigSchema = z.strictObject({
     .enum(['iptables', 'userspace', 'none'])
     .default('iptables')
     .describe('How the Service proxy forwards traffic'),
+  hostFirewall: z
+    .enum(['warn', 'enforce', 'ignore'])
+    .default('warn')
+    .describe(
+      'Whether ufw or firewalld decides who reaches load balancers, NodePorts and host ports: enforce applies its rules to them, warn reports those that are open despite it, and ignore does neither',
+    ),
   podNetwork: z
     .enum(['auto', 'wireguard', 'direct', 'vxlan'])
     .default('auto')

@@ -78,6 +78,7 @@ export function createNodeNetworking(
         {
           nodeName,
           clusterCidr: settings.clusterCidr,
+          serviceCidr: settings.serviceCidr,
           mode: config.podNetwork,
           mtu: config.mtu,
           wireguardPort: config.wireguardPort,
@@ -105,6 +106,7 @@ export function createNodeNetworking(
     },
     {
       mode: config.proxyMode,
+      hostFirewall: config.hostFirewall,
       nodeName,
       clusterCidr: settings.clusterCidr,
       serviceCidr: settings.serviceCidr,

@@ -7,7 +7,7 @@ import type { Action } from './actions.js';
 import { ORIGINAL_STATE, COMMAND, CONFIG_DIR, HOME, NETWORKD, UNIT, UNIT_NAME } from './layout.js';
 import { OPTIONAL_DROP_INS, DROP_INS } from './unit.js';
 import { FIREWALLD_FILES, FIREWALLD_RELOAD } from '../node/network/firewalld.js';
-import { PROBE_RULE_PRIORITY, PROBE_TABLES, ROUTE_PROTOCOL } from '../node/network/model.js';
+import { POD_RULE_REMOVAL, PROBE_RULE_PRIORITY, PROBE_TABLES, ROUTE_PROTOCOL } from '../node/network/model.js';
 
 export interface Footprint {
   /** Texts of `iptables-save` by program: `iptables`, and `ip6tables` where it is. */
@@ -17,6 +17,8 @@ export interface Footprint {
   readonly links: readonly string[];
   /** Routing tables that policy rules lead to. */
   readonly ruleTables: readonly number[];
+  /** The families, as flags of `ip`, that have the policy rule for pods. */
+  readonly podRules?: readonly string[];
   readonly mounts: readonly string[];
   /** Where {@link COMMAND} leads; undefined when it is no link. */
   readonly commandLink: string | undefined;
@@ -89,6 +91,7 @@ export function planNetworkRemoval(footprint: Footprint, before: OriginalState |
       argv: ['ip', 'rule', 'del', 'pref', String(PROBE_RULE_PRIORITY), 'lookup', String(table)],
     });
   }
+  for (const family of footprint.podRules ?? []) actions.push({ do: 'run', argv: ['ip', family, ...POD_RULE_REMOVAL] });
   for (const family of footprint.sysctls.has('net.ipv6.conf.all.forwarding') ? ['-4', '-6'] : ['-4']) {
     actions.push({
       do: 'run',

@@ -4,6 +4,7 @@ import { readFile, readlink } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import type { Command } from '../platform/host/command.js';
 import { ORIGINAL_STATE, COMMAND } from './layout.js';
+import { POD_RULE_PRIORITY, ROUTE_PROTOCOL } from '../node/network/model.js';
 import { isViewMount } from '../node/volumes/mounts/kubelet-view.js';
 import { KUBELET_DIR, type OriginalState, type Footprint } from './footprint.js';
 
@@ -28,13 +29,19 @@ async function readSysctls(): Promise<Map<string, string>> {
   return found;
 }
 
+const podRulesIn = (rules: string) =>
+  rules
+    .split('\n')
+    .filter((line) => line.startsWith(`${POD_RULE_PRIORITY}:`) && line.includes(` proto ${ROUTE_PROTOCOL}`));
+
 export async function readFootprint(command: Command, dataDir: string): Promise<Footprint> {
-  const [v4, v6, tables, links, rules, mounts, commandLink, sysctls] = await Promise.all([
+  const [v4, v6, tables, links, rules, rules6, mounts, commandLink, sysctls] = await Promise.all([
     outputOf(command, 'iptables-save'),
     outputOf(command, 'ip6tables-save'),
     outputOf(command, 'nft', 'list', 'tables'),
     outputOf(command, 'ip', '-o', 'link', 'show'),
     outputOf(command, 'ip', 'rule', 'show'),
+    outputOf(command, 'ip', '-6', 'rule', 'show'),
     readFile('/proc/self/mountinfo', 'utf8'),
     readlink(COMMAND).catch(() => undefined),
     readSysctls(),
@@ -47,6 +54,7 @@ export async function readFootprint(command: Command, dataDir: string): Promise<
     tables: [...tables.matchAll(/^table (\S+ \S+)$/gm)].map(([, table = '']) => table),
     links: [...links.matchAll(/^\d+: ([^:@\s]+)/gm)].map(([, name = '']) => name),
     ruleTables: [...rules.matchAll(/ lookup (\d+)/g)].map(([, table]) => Number(table)),
+    podRules: [...podRulesIn(rules).map(() => '-4'), ...podRulesIn(rules6).map(() => '-6')],
     mounts: mounts
       .split('\n')
       .map((line) =>

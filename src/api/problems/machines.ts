@@ -103,9 +103,11 @@ function conditions(node: Stored<Node>): Problem[] {
   if (releaseOf(node.status?.nodeInfo?.kubeletVersion) === UNNAMED_RELEASE)
     for (const fault of Object.keys(NODE_FAULTS))
       if (fault !== 'NetworkPolicyUnenforced') byType.delete(conditionTypeOf(fault));
-  // An agent that does not know a shortage leaves its condition behind, while it renews the others.
+  // An agent that does not know a newer fault leaves its condition behind, while it renews the others.
   const renewed = byType.get('Ready')?.lastHeartbeatTime;
-  for (const type of Object.keys(SHORTAGES).map(conditionTypeOf))
+  for (const type of [...Object.keys(SHORTAGES), 'FirewallBypassed', 'FirewallUnenforced', 'RoutesCollide'].map(
+    conditionTypeOf,
+  ))
     if (byType.get(type)?.lastHeartbeatTime !== renewed) byType.delete(type);
   // A pressure and the shortages behind it are one problem.
   const explained = new Map<string, { cause: string; remedy: string }>();

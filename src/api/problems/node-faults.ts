@@ -46,6 +46,21 @@ export const NODE_FAULTS = {
     'has a firewall that blocks the cluster',
     'Allow that traffic; `skein check` there names the ports.',
   ],
+  FirewallBypassed: [
+    'warning',
+    'has ports that are open despite its firewall',
+    'Set `hostFirewall: enforce` there to let the firewall decide, or allow these ports in it.',
+  ],
+  FirewallUnenforced: [
+    'critical',
+    "cannot apply its firewall's rules to published ports",
+    'Install nftables there, and check that the firewall runs.',
+  ],
+  RoutesCollide: [
+    'warning',
+    "has routes or addresses that collide with the cluster's",
+    'Remove the route, renumber that network, or give the rule a priority above 84 (`ip rule`).',
+  ],
   PodIPv6Unavailable: ['warning', 'gives its pods no IPv6 addresses', CHECK],
   ServiceIPv6Unavailable: [
     'warning',

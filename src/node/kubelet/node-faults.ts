@@ -11,10 +11,12 @@ export class NodeFaults implements FaultReporter {
   constructor(private readonly onChange: () => void) {}
 
   set(fault: NodeFault, cause: string | undefined): void {
-    const had = this.causes.has(fault);
+    const before = this.causes.get(fault);
     if (cause === undefined) this.causes.delete(fault);
     else this.causes.set(fault, oneLine(cause, MAX_TEXT) || fault);
-    if (had !== this.causes.has(fault)) this.onChange();
+    // `skein up` reads this fault's text as soon as it has published a port.
+    const isNews = fault === 'FirewallBypassed' && before !== this.causes.get(fault);
+    if (isNews || (before !== undefined) !== this.causes.has(fault)) this.onChange();
   }
 
   /** A fault that the node never had gets no condition. */

@@ -15,3 +15,9 @@ export function gatewayOf6(network: string): string {
   if (!cidr) throw new Error(`'${network}' is not an IPv6 network`);
   return formatIp6(cidr.base + 1n);
 }
+
+/** The address after the gateway's, in a network of either family. */
+export function firstPodAddress(network: IpNetwork): string {
+  const six = parseCidr6(network);
+  return six ? formatIp6(six.base + 2n) : formatIp((parseIp(firstAddress(network)) ?? 0) + 2);
+}

@@ -128,8 +128,8 @@ export class Firewalld {
     return parseListing(await this.ask('--list-all-zones'));
   }
 
-  /** Empty when it fails, which is not remembered. */
-  private async ask(argument: string): Promise<string> {
+  /** Runs firewall-cmd. The answer is empty when that fails, which is not remembered. */
+  async ask(argument: string): Promise<string> {
     const answer = this.answers?.byArguments.get(argument) ?? (await this.output('firewall-cmd', [argument]));
     if (answer !== undefined) this.answers?.byArguments.set(argument, answer);
     return answer ?? '';

@@ -18,10 +18,10 @@ export interface EventSource<Change> {
 }
 
 export const ADDRESSES_AND_ROUTES: EventSource<'address' | 'route-lost'> = {
-  argv: ['ip', 'monitor', 'address', 'route'],
+  argv: ['ip', 'monitor', 'address', 'route', 'rule'],
   changeOf(line) {
     if (/^(Deleted )?\d+: \S+ +inet /.test(line)) return 'address';
-    return line.startsWith('Deleted ') && line.includes(` proto ${ROUTE_PROTOCOL} `) ? 'route-lost' : undefined;
+    return line.startsWith('Deleted ') && `${line} `.includes(` proto ${ROUTE_PROTOCOL} `) ? 'route-lost' : undefined;
   },
 };
 

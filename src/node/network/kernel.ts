@@ -5,6 +5,7 @@ import { complaintOf } from '../../platform/host/rejected-input.js';
 import { planIptables, planIptablesRemoval } from './packet-filter.js';
 import {
   isTunnelDevice,
+  POD_RULE_REMOVAL,
   PROBE_RULE_PRIORITY,
   PROBE_TABLES,
   ROUTE_PROTOCOL,
@@ -185,6 +186,7 @@ export class Kernel {
     const { command, settings } = this;
     await command.run('ip', ['-4', 'route', 'flush', 'table', 'all', 'proto', String(ROUTE_PROTOCOL)]);
     await command.run('ip', ['-6', 'route', 'flush', 'proto', String(ROUTE_PROTOCOL)]);
+    for (const family of ['-4', '-6']) await command.run('ip', [family, ...POD_RULE_REMOVAL]);
     for (const table of Object.values(PROBE_TABLES)) {
       await command.run('ip', ['rule', 'del', 'pref', String(PROBE_RULE_PRIORITY), 'lookup', String(table)]);
     }

@@ -32,6 +32,10 @@ export const PROBE_TABLES: Readonly<Record<Carrier, number>> = {
   stream: 8304,
 };
 export const PROBE_RULE_PRIORITY = 83;
+/** The rule that sends the pod range to the main table. */
+export const POD_RULE_PRIORITY = 84;
+/** The arguments of `ip` that delete that rule. */
+export const POD_RULE_REMOVAL = ['rule', 'del', 'pref', String(POD_RULE_PRIORITY), 'protocol', String(ROUTE_PROTOCOL)];
 
 /** The start of the names of WireGuard devices. */
 export const TUNNEL_PREFIX = 'skein-w';
@@ -52,6 +56,7 @@ export interface Route {
 
 export interface NetworkSettings {
   readonly clusterCidr: string;
+  readonly serviceCidr?: string | undefined;
   readonly mode: RouteMode;
   readonly bridge: string;
   readonly vxlanDevice: string;

@@ -36,6 +36,8 @@ export interface NetworkOptions {
    * The range that contains all nodes' pod CIDRs; traffic that leaves it is masqueraded. `10.244.0.0/16` by default.
    */
   readonly clusterCidr?: string;
+  /** The range of cluster IPs, in which the machine should have no routes or addresses. */
+  readonly serviceCidr?: string;
   /** `auto` by default. */
   readonly mode?: RouteMode;
   /** Address claims and the pod CIDR are kept here; survives restarts. */
@@ -140,6 +142,7 @@ export class NodeNetwork implements Service, PathView {
   ) {
     this.settings = {
       clusterCidr: options.clusterCidr ?? '10.244.0.0/16',
+      serviceCidr: options.serviceCidr,
       mode: options.mode ?? 'auto',
       bridge: options.bridge ?? 'skein0',
       vxlanDevice: options.vxlanDevice ?? 'skein.vxlan',

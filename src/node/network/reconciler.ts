@@ -4,6 +4,7 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { Command } from '../../platform/host/command.js';
 import type { Iproute } from '../../platform/host/network-languages.js';
 import { Firewall } from './firewall.js';
+import { HostRouting } from './host-routing.js';
 import { Kernel } from './kernel.js';
 import { IPV6_MIN_MTU, type NetworkSettings, type Observed, type Peer, type Self } from './model.js';
 import { mtusOf } from './mtu.js';
@@ -42,6 +43,7 @@ export class Reconciler {
   private readonly kernel: Kernel;
   private readonly otherBackend: OtherBackend;
   private readonly firewall: Firewall;
+  private readonly hostRouting: HostRouting;
   /** An observation whose iptables rules needed no change. */
   private settled: Observed | undefined;
   private isClampingPods = false;
@@ -54,6 +56,7 @@ export class Reconciler {
   ) {
     this.kernel = new Kernel(deps.command, settings);
     this.otherBackend = new OtherBackend(deps.command, settings);
+    this.hostRouting = new HostRouting(deps, settings);
     this.firewall = new Firewall(deps.command, { ...settings, tcpPorts: ports.tcp });
   }
 
@@ -85,6 +88,7 @@ export class Reconciler {
     const needsClamp = clampsPods || (settings.agentPorts ?? []).length > 0;
     if (known ? clampsPods && !this.isClampingPods : needsClamp) await this.clampMss(self, hasIpv6, clampsPods);
     if (!known) {
+      await this.hostRouting.verify(self, hasIpv6);
       const advice = await this.firewall.admit(observed.iptables, {
         uplink: uplink?.name,
         prefix: self.ipv6?.prefix,

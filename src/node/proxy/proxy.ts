@@ -26,6 +26,9 @@ import { SharedWork, type SharedWorkDeps } from '../../client/shared-work.js';
 import { portName, type Reservations } from './claims.js';
 import { DeadEndpoints, isAddressOf } from './dead-endpoints.js';
 import { HealthServers } from './health-servers.js';
+import { HostFirewall, type FirewallMode } from '../firewall/host-firewall.js';
+import type { PublishedPort } from '../firewall/policy.js';
+import { publishedPorts } from './published-ports.js';
 import { IptablesProxier } from './iptables-proxier.js';
 import type { LocalhostPorts } from './localhost-ports.js';
 import type { HealthCheck, Owner, MappedAddress } from './model.js';
@@ -68,6 +71,8 @@ export interface ProxyOptions {
   /** `none` does nothing at all. */
   readonly mode: 'iptables' | 'userspace' | 'none';
   readonly nodeName: string;
+  /** Without it, the machine's firewall is not looked at. The userspace proxy is subject to it anyway. */
+  readonly hostFirewall?: FirewallMode;
   /** The range of all pods; `10.244.0.0/16` by default. Traffic to cluster IPs from elsewhere is masqueraded. */
   readonly clusterCidr?: string;
   /** The range of all cluster IPs; no external IP may be in it. */
@@ -168,6 +173,7 @@ class NodeProxy implements Proxy {
   private readonly problems: ProblemReporter;
   private readonly work: SharedWork;
   private readonly dead: DeadEndpoints | undefined;
+  private readonly firewall: HostFirewall | undefined;
 
   constructor(
     private readonly deps: ProxyDeps,
@@ -192,6 +198,8 @@ class NodeProxy implements Proxy {
     this.problems = new ProblemReporter(deps);
     this.work = new SharedWork(deps, 'proxy');
     this.dead = options.mode === 'iptables' ? new DeadEndpoints(deps, () => deps.nodes?.list() ?? []) : undefined;
+    const { hostFirewall, mode } = options;
+    this.firewall = hostFirewall && new HostFirewall(deps, mode === 'iptables' ? hostFirewall : 'ignore');
     this.health = new HealthServers(
       { clock: deps.clock, isNodeEligible: () => isEligible(deps.nodes?.get('', options.nodeName)) },
       {
@@ -291,6 +299,7 @@ class NodeProxy implements Proxy {
     this.ignoreEvents();
     await this.controller.stop();
     this.dead?.stop();
+    await this.firewall?.stop();
     await Promise.all([this.services, this.slices, this.pods].map((informer) => informer.stop()));
     await this.health.stop();
     await this.localhost?.stop();
@@ -300,6 +309,7 @@ class NodeProxy implements Proxy {
   async cleanup(): Promise<void> {
     await this.proxier.cleanup();
     await this.ipv6?.cleanup();
+    await this.firewall?.cleanup();
   }
 
   private async sync() {
@@ -316,9 +326,18 @@ class NodeProxy implements Proxy {
     this.health.syncBegan();
     const reserved = await this.reservations();
     const state = await this.work.run(this.tracker.steps(reserved, this.work.isQuarantined));
+    const prefix = this.options.mode === 'iptables' ? this.deps.ipv6?.current?.prefix : undefined;
+    const state6 =
+      prefix === undefined ? undefined : await this.work.run(this.tracker6.steps(reserved, this.work.isQuarantined));
+    const published = this.publishedIn(state6 ? [state, state6] : [state]);
+    const podRanges = [this.options.clusterCidr ?? DEFAULT_CLUSTER_CIDR, prefix].flatMap(
+      (one) => parseNetwork(one) ?? [],
+    );
+    await this.firewall?.prepare(published, podRanges, full);
     await this.work.charging(state.suspect, () => this.proxier.sync(state, full));
     observe();
-    const state6 = await this.syncIpv6(reserved, full);
+    if (prefix !== undefined && state6) await this.syncIpv6(prefix, state6, full);
+    this.firewall?.settle(published);
     this.dead?.update([...state.services, ...(state6?.services ?? [])]);
     this.health.syncSucceeded();
     const rejected = [...(this.proxier.rejected ?? []), ...(this.ipv6?.rejected ?? [])];
@@ -342,6 +361,16 @@ class NodeProxy implements Proxy {
     this.fullDueMs = full ? now + Math.max(resyncIntervalMs, 50 * (now - began)) : due;
     const nextMs = Math.min(this.fullDueMs - now, this.localhost?.retryInMs ?? Infinity);
     return { requeueAfterMs: this.work.nextPassInMs(Math.max(1, nextMs)) };
+  }
+
+  private publishedIn(states: readonly TrackedState[]): PublishedPort[] {
+    const loadBalancers = new Set(
+      this.services
+        .list()
+        .filter(({ spec }) => spec?.type === 'LoadBalancer')
+        .map(keyOf),
+    );
+    return states.flatMap((state) => publishedPorts(state, loadBalancers));
   }
 
   private async isIntact(): Promise<boolean> {
@@ -422,15 +451,12 @@ class NodeProxy implements Proxy {
   }
 
   /** Whatever is wrong with it, IPv4 is served. */
-  private async syncIpv6(reserved: Reservations, full: boolean): Promise<TrackedState | undefined> {
-    const prefix = this.deps.ipv6?.current?.prefix;
-    if (prefix === undefined || this.options.mode !== 'iptables') return undefined;
+  private async syncIpv6(prefix: string, state: TrackedState, full: boolean): Promise<void> {
     const proxier = (this.ipv6 ??= new IptablesProxier(this.deps, {
       ...iptablesOptions(this.options),
       clusterCidr: prefix,
       ipv6: true,
     }));
-    const state = await this.work.run(this.tracker6.steps(reserved, this.work.isQuarantined));
     let problem: string | undefined;
     try {
       await this.work.charging(state.suspect, () => proxier.sync(state, full || this.ipv6Problem !== undefined));
@@ -442,7 +468,6 @@ class NodeProxy implements Proxy {
     }
     this.ipv6Problem = problem;
     this.deps.faults?.set('ServiceIPv6Unavailable', problem);
-    return state;
   }
 }
 

@@ -1,0 +1,128 @@
+/**
+ * Published ports and the machine's firewall (ADR 76). Connections to them are forwarded to pods, so they never meet
+ * the firewall's rules for the machine itself. Depending on the setting `hostFirewall`, this service reports the ports
+ * that are open for that reason, or applies those rules to them.
+ *
+ * The rules stay in force while the agent is stopped, and while the firewall reloads or cannot be read.
+ */
+import type { FaultReporter } from '../../api/problems/node-faults.js';
+import { openPortsMessage } from '../../api/skein/open-ports.js';
+import type { Cancel, Clock } from '../../base/clock.js';
+import { unlessMissing } from '../../base/expected-errors.js';
+import type { IpNetwork } from '../../base/ip-address.js';
+import { errorText } from '../../base/log.js';
+import { sameJson } from '../../base/same-json.js';
+import { runOrThrow, type Command } from '../../platform/host/command.js';
+import { openDespite, type Policy, type PublishedPort } from './policy.js';
+import { PolicyReader } from './reader.js';
+import { renderTable, TABLE_REMOVAL } from './table.js';
+
+export type FirewallMode = 'warn' | 'enforce' | 'ignore';
+
+/** The time between two readings of the firewall, while a port is published. */
+const READ_MS = { warn: 60_000, enforce: 5_000 };
+
+export class HostFirewall {
+  private readonly reader: PolicyReader;
+  private ports: readonly PublishedPort[] = [];
+  private podRanges: readonly IpNetwork[] = [];
+  /** Undefined until the firewall has been read. */
+  private known: { readonly inForce: Policy | undefined; readonly latest: Policy | undefined } | undefined;
+  private readFailure: string | undefined;
+  private written: string | undefined;
+  private work: Promise<void> = Promise.resolve();
+  private isQueued = false;
+  private isReadDue = false;
+  private cancel: Cancel | undefined;
+
+  constructor(
+    private readonly deps: { readonly clock: Clock; readonly command: Command; readonly faults?: FaultReporter },
+    private readonly mode: FirewallMode,
+  ) {
+    this.reader = new PolicyReader(deps.command);
+  }
+
+  /**
+   * Protects `ports` before the proxy opens them, beside those that it has not closed yet. A failure is reported, not
+   * thrown. `isFull` writes the table even if nothing has changed, because others may have removed it.
+   */
+  async prepare(ports: readonly PublishedPort[], podRanges: readonly IpNetwork[], isFull: boolean): Promise<void> {
+    if (this.mode !== 'enforce') return;
+    if (!isFull && sameJson([ports, podRanges], [this.ports, this.podRanges])) return;
+    this.ports = [...new Map([...this.ports, ...ports].map((port) => [JSON.stringify(port), port])).values()];
+    this.podRanges = podRanges;
+    if (isFull) this.written = undefined;
+    await this.enqueue(this.known === undefined);
+  }
+
+  /** Says that the proxy's rules now publish exactly these ports. */
+  settle(ports: readonly PublishedPort[]): void {
+    if (this.written !== undefined && sameJson(ports, this.ports)) return;
+    this.ports = ports;
+    void this.enqueue(this.mode === 'warn');
+  }
+
+  async stop(): Promise<void> {
+    this.cancel?.();
+    await this.work;
+    this.cancel?.();
+  }
+
+  async cleanup(): Promise<void> {
+    await this.deps.command.run('nft', ['-f', '-'], { input: TABLE_REMOVAL }).catch(unlessMissing);
+    this.written = TABLE_REMOVAL;
+  }
+
+  /** Passes run one at a time, and the calls that wait for one share the next. */
+  private enqueue(reads: boolean): Promise<void> {
+    this.isReadDue ||= reads;
+    if (this.isQueued) return this.work;
+    this.isQueued = true;
+    return (this.work = this.work.then(() => this.pass()));
+  }
+
+  private async pass(): Promise<void> {
+    const { isReadDue } = this;
+    this.isQueued = this.isReadDue = false;
+    if (this.ports.length === 0) this.known = this.readFailure = undefined;
+    else if (isReadDue) await this.read();
+    const applied = this.mode === 'enforce' ? this.enforce() : this.report();
+    const failure = await applied.then(() => this.readFailure, errorText);
+    if (this.mode === 'enforce') this.deps.faults?.set('FirewallUnenforced', failure);
+  }
+
+  private async read(): Promise<void> {
+    if (this.mode === 'ignore') return;
+    try {
+      const latest = await this.reader.read();
+      // In the middle of a reload, a firewall seems to be off or to have fewer rules. So a change must be seen twice.
+      const isSettled = !this.known || sameJson(latest, this.known.latest);
+      this.known = { latest, inForce: isSettled ? latest : this.known?.inForce };
+      this.readFailure = undefined;
+    } catch (error) {
+      this.readFailure = errorText(error);
+    }
+    this.cancel?.();
+    this.cancel = this.deps.clock.timer(READ_MS[this.mode], () => void this.enqueue(true));
+  }
+
+  private async report(): Promise<void> {
+    const policy = this.known?.latest;
+    const open = policy ? openDespite(policy, this.ports) : [];
+    this.deps.faults?.set(
+      'FirewallBypassed',
+      policy && open.length > 0 ? openPortsMessage(policy.firewall, open) : undefined,
+    );
+    // An earlier run may have had another mode.
+    if (this.written === undefined) await this.cleanup();
+  }
+
+  private async enforce(): Promise<void> {
+    // A firewall that has never been read admits nobody.
+    const rules = this.known ? this.known.inForce?.rules : [];
+    const input = rules && this.ports.length > 0 ? renderTable(rules, this.ports, this.podRanges) : TABLE_REMOVAL;
+    if (input === this.written) return;
+    await runOrThrow(this.deps.command, 'nft', ['-f', '-'], { input });
+    this.written = input;
+  }
+}
