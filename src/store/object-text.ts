@@ -10,8 +10,8 @@ import { stringifyJson } from '../base/json.js';
  * How many texts are cached, roughly as many as are being written to disk at any moment; the oldest is evicted first.
  */
 const MAX_TEXTS = 2048;
-/** Longer ones (characters) are not kept, so that all of them together stay small. */
-const MAX_TEXT_CHARS = 16_384;
+/** Longer ones (characters) are not kept, so that a few of them do not displace all others. */
+const MAX_TEXT_CHARS = 65_536;
 
 const texts = new RecentMap<object, string>('object_texts', MAX_TEXTS).expiring();
 

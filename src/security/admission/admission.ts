@@ -81,10 +81,14 @@ export class AdmissionChain {
 
   admit(attributes: AdmissionAttributes, lookups: AdmissionLookups): void {
     for (const plugin of this.plugins) {
-      if (!plugin.admit || !plugin.handles(attributes)) continue;
-      const earlier = () => new AdmissionChain(this.plugins.slice(0, this.plugins.indexOf(plugin)));
-      plugin.admit(attributes, lookups, () => earlier().admit(attributes, lookups));
+      if (plugin.admit && plugin.handles(attributes))
+        plugin.admit(attributes, lookups, this.reinvocation(plugin, attributes, lookups));
     }
+  }
+
+  /** A closure inside the loop would make V8 allocate a scope for every plugin, also for those with nothing to do. */
+  private reinvocation(plugin: AdmissionPlugin, attributes: AdmissionAttributes, lookups: AdmissionLookups) {
+    return () => new AdmissionChain(this.plugins.slice(0, this.plugins.indexOf(plugin))).admit(attributes, lookups);
   }
 
   validate(attributes: AdmissionAttributes, lookups: AdmissionLookups): void {

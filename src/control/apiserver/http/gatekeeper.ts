@@ -10,7 +10,7 @@ import { attributesOf, decide, decisionAnnotations, refusal, type Target } from 
 import { connectionOf, sendGoAway } from './exchange.js';
 import { actingUser } from './impersonation.js';
 import type { ApiRequest } from './messages.js';
-import { parseResourcePath, verbOf } from './request-info.js';
+import { verbOf, type ResourcePath } from './request-info.js';
 import type { RequestMetrics } from './request-metrics.js';
 import { routesAt, type PathExtension, type Route } from './routes.js';
 import { takeProtocolToken } from './web-socket.js';
@@ -61,12 +61,11 @@ export class Gatekeeper {
   ) {}
 
   /** Authenticates, resolves and authorizes a request. Throws 401, 403 and 404. */
-  async route(request: ApiRequest, response: Answered, url: URL): Promise<Routed> {
+  async route(request: ApiRequest, response: Answered, url: URL, path: ResourcePath | undefined): Promise<Routed> {
     const [receivedMs, beganMs] = [this.deps.clock.nowMs(), this.deps.clock.monotonicMs()];
     const auditId = auditIdOf(request) ?? uuid(this.deps.random);
     response.setHeader?.('Audit-Id', auditId);
     const method = request.method ?? 'GET';
-    const path = parseResourcePath(url.pathname);
     const verb = path && verbOf(method, path, url.searchParams);
     const target = path && verb ? { path, verb } : undefined;
     const { audit, authorizer, extension } = this.deps;
@@ -104,8 +103,8 @@ export class Gatekeeper {
     return { requester, user, target, route, attributes, auditId, beganMs };
   }
 
-  private async authenticate(request: ApiRequest, route: Route | undefined): Promise<UserInfo> {
-    if (this.insecureUser && !request.headers.authorization) return this.insecureUser;
+  private authenticate(request: ApiRequest, route: Route | undefined): Promise<UserInfo> {
+    if (this.insecureUser && !request.headers.authorization) return Promise.resolve(this.insecureUser);
     const { certificate } = connectionOf(request);
     if (certificate?.expiresMs !== undefined) {
       this.requests?.certificate(certificate.expiresMs - this.deps.clock.nowMs());

@@ -1,6 +1,6 @@
 /** Gives an authorized request its share of the server: memory for its body, a seat, and its turn at the CPU. */
 import type { Clock } from '../../../base/clock.js';
-import { traced } from '../../../base/tracing.js';
+import { currentSpan, traced } from '../../../base/tracing.js';
 import { TooManyRequests, type Fairness } from '../fairness/fairness.js';
 import type { Release } from '../fairness/level.js';
 import type { OverloadControl } from '../fairness/overload.js';
@@ -70,7 +70,8 @@ export class Intake {
     try {
       const body = limits && (await receiveBody({ request, response }, limits, reservation, clock));
       const queuedMs = clock.monotonicMs();
-      const release = await traced('wait for a seat', () => this.seat(response, routed, body));
+      const seat = () => this.seat(response, routed, body);
+      const release = await (currentSpan() ? traced('wait for a seat', seat) : seat());
       measured?.waited(clock.monotonicMs() - queuedMs);
       if (lasts(routed)) release();
       return { body, release };

@@ -143,7 +143,7 @@ export class ResourceHandler {
     this.channels = new WatchChannels(deps);
   }
 
-  async handle(call: ResourceRequest): Promise<void> {
+  handle(call: ResourceRequest): Promise<void> {
     const { verb, info } = call;
     const deprecation = deprecationOf(info);
     if (deprecation !== undefined) call.response.setHeader('Warning', warningHeader(deprecation));
@@ -155,7 +155,7 @@ export class ResourceHandler {
       case 'watch':
         return this.watch(call);
       case 'connect':
-        throw this.unknown(info);
+        return Promise.reject(this.unknown(info));
       case 'create':
       case 'update':
       case 'patch':
@@ -316,7 +316,8 @@ export class ResourceHandler {
       const list = { ...(reply.body as unknown as ListedObjects), metadata: { resourceVersion: String(before) } };
       return sendList(call, list, shown, this.deps.clock.nowMs(), warnings);
     }
-    const object = await this.inVersion(info, reply.body as KubeObject);
+    const stored = reply.body as KubeObject;
+    const object = info.view?.remote ? await this.inVersion(info, stored) : stored;
     return sendOne(call, reply.code, object, shown, this.deps.clock.nowMs(), warnings);
   }
 
@@ -349,12 +350,13 @@ export class ResourceHandler {
     return shown ?? object;
   }
 
-  private async submit(request: WriteRequest): Promise<WriteReply> {
-    try {
-      return await this.deps.reads.write(request, (ready) => this.deps.store.write(ready.id, ready));
-    } catch (error) {
-      throw storeFailure(error, true);
-    }
+  private submit(request: WriteRequest): Promise<WriteReply> {
+    const { reads, store } = this.deps;
+    return reads
+      .write(request, (ready) => store.write(ready.id, ready))
+      .catch((error: unknown) => {
+        throw storeFailure(error, true);
+      });
   }
 }
 

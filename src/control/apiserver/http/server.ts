@@ -44,7 +44,7 @@ import { requestSpan } from './request-span.js';
 import { ResourceHandler } from './resource-handler.js';
 import { handleReview, isReview } from './reviews.js';
 import { sendError, sendText, warningHeaders } from './response.js';
-import { routesAt, runRoute } from './routes.js';
+import { routesAt, runRoute, type Route } from './routes.js';
 import { handleTokenRequest, isTokenRequest } from './token-request.js';
 import { isWebSocket, WebSocketResponse } from './web-socket.js';
 import { DEFAULT_WATCH_LIMITS, type WatchStreamLimits } from './watch-stream.js';
@@ -213,21 +213,21 @@ export class ApiServer implements Service {
     const { extension } = this.deps;
     const url = urlOf(request);
     if (extension?.preflight(request, response) === true) return;
-    if (await this.serveAnonymous(request, response, url)) return;
-    const measured = this.measure(request, url);
+    const open = routesAt(extension?.routes ?? [], url.pathname).filter(({ access }) => access === 'anonymous');
+    if (open.length > 0) return this.serveAnonymous(request, response, url, open);
+    const path = parseResourcePath(url.pathname);
+    const measured = this.measure(request, url, path);
     let span: Span | undefined;
     try {
       checkTimeout(url);
-      const routed = await this.gatekeeper.route(request, response, url);
+      const routed = await this.gatekeeper.route(request, response, url, path);
       span = requestSpan(this.deps, { request, url, ...routed });
-      await within(span, async () => {
-        const { body, release } = await this.intake.admit(request, response, routed, measured);
-        try {
-          await this.dispatch(request, response, url, routed, body);
-        } finally {
-          release();
-        }
-      });
+      const { body, release } = await within(span, () => this.intake.admit(request, response, routed, measured));
+      try {
+        await within(span, () => this.dispatch(request, response, url, routed, body));
+      } finally {
+        release();
+      }
       measured?.end(response.statusCode);
       span?.set({ 'http.response.status_code': response.statusCode });
       span?.end();
@@ -242,24 +242,20 @@ export class ApiServer implements Service {
     }
   }
 
-  /** False when the path is not open to everybody. */
-  private async serveAnonymous(request: ApiRequest, response: ApiResponse, url: URL): Promise<boolean> {
-    const { extension, clock } = this.deps;
-    const routes = routesAt(extension?.routes ?? [], url.pathname).filter(({ access }) => access === 'anonymous');
-    if (routes.length === 0) return false;
+  /** `routes` are those at the request's path that are open to everybody. */
+  private async serveAnonymous(request: ApiRequest, response: ApiResponse, url: URL, routes: Route[]): Promise<void> {
+    const { clock } = this.deps;
     const route = routes.find(({ methods }) => methods.includes(request.method ?? 'GET'));
     if (!route) throw methodNotAllowed();
     const beganMs = clock.monotonicMs();
     await this.intake.withAnonymousBody(request, response, route, (body) =>
       runRoute(route, { request, response, url, body, isAllowed: () => false }, beganMs, clock),
     );
-    return true;
   }
 
-  private measure(request: ApiRequest, url: URL): RequestMeasurement | undefined {
+  private measure(request: ApiRequest, url: URL, path: ResourcePath | undefined): RequestMeasurement | undefined {
     if (!this.requests) return undefined;
     const { method } = request;
-    const path = parseResourcePath(url.pathname);
     const verb = path && verbOf(method ?? 'GET', path, url.searchParams);
     const info = path && this.deps.registry.find(path.group, path.version, path.resource);
     return this.requests.begin({ method, url, target: path && verb ? { path, verb } : undefined, info });
@@ -284,7 +280,7 @@ export class ApiServer implements Service {
       return;
     }
     const passedOn = async () => (await aggregation?.forward({ request, user, auditId, url, body }, response)) === true;
-    if (await passedOn()) return;
+    if (aggregation?.serves(url.pathname) && (await passedOn())) return;
     if (!target) {
       if (extension && url.pathname.startsWith(extension.root)) {
         throw routesAt(extension.routes, url.pathname).length > 0 ? methodNotAllowed() : notFoundPath();
@@ -301,7 +297,7 @@ export class ApiServer implements Service {
       await this.nodes().forward(request, response, path, url);
       return;
     }
-    const info = await this.kindOf(path);
+    const info = this.kindOf(path) ?? (await this.newKindOf(path));
     if (!info) {
       // Another peer may just have learned which server serves the path.
       if (await passedOn()) return;
@@ -349,17 +345,17 @@ export class ApiServer implements Service {
     return this.deps.nodes;
   }
 
-  /** Another peer may just have received a new kind, so the lookup is retried once this peer is up to date. */
-  private async kindOf({ group, version, resource, subresource }: ResourcePath) {
+  private kindOf({ group, version, resource, subresource }: ResourcePath) {
     const { registry } = this.deps;
-    const served = () => {
-      const info = registry.find(group, version, resource);
-      return info && registry.isServed(info, subresource) ? info : undefined;
-    };
-    const known = served();
-    if (known || group === '') return known;
+    const info = registry.find(group, version, resource);
+    return info && registry.isServed(info, subresource) ? info : undefined;
+  }
+
+  /** Another peer may just have received a new kind, so the lookup is retried once this peer is up to date. */
+  private async newKindOf(path: ResourcePath) {
+    if (path.group === '') return undefined;
     await this.reads.fresh(undefined);
-    return served();
+    return this.kindOf(path);
   }
 
   private async upgrade(request: ApiRequest, socket: Duplex, head: Buffer): Promise<void> {
@@ -372,9 +368,10 @@ export class ApiServer implements Service {
         await this.serve(request, new WebSocketResponse(request, socket, head));
         return;
       }
-      const measured = this.measure(request, url);
+      const path = parseResourcePath(url.pathname);
+      const measured = this.measure(request, url, path);
       socket.once('close', () => measured?.end(answered.statusCode));
-      const routed = await this.gatekeeper.route(request, answered, url);
+      const routed = await this.gatekeeper.route(request, answered, url, path);
       const span = requestSpan(this.deps, { request, url, ...routed });
       socket.once('close', () => span?.end());
       await within(span, () => this.connect(request, answered, url, routed, socket, head));
