@@ -42,6 +42,7 @@ export function createNodeNetworking(
   settings: NodeSettings,
 ): NodeNetworking {
   const { config, nodeName, address } = settings;
+  const common = { nodeName, clusterCidr: settings.clusterCidr, serviceCidr: settings.serviceCidr };
   const resolver = new MachineResolver(deps.clock);
   const served = [dnsIp(settings.serviceCidr), kubernetesIp(settings.serviceCidr)];
   const heartbeat = new AgentHeartbeat({ ...deps, command: launchedCommand }, served);
@@ -76,9 +77,7 @@ export function createNodeNetworking(
           recorder,
         },
         {
-          nodeName,
-          clusterCidr: settings.clusterCidr,
-          serviceCidr: settings.serviceCidr,
+          ...common,
           mode: config.podNetwork,
           mtu: config.mtu,
           wireguardPort: config.wireguardPort,
@@ -107,9 +106,7 @@ export function createNodeNetworking(
     {
       mode: config.proxyMode,
       hostFirewall: config.hostFirewall,
-      nodeName,
-      clusterCidr: settings.clusterCidr,
-      serviceCidr: settings.serviceCidr,
+      ...common,
       machinePorts: [...machinePorts(config), config.proxyHealthPort],
       loopbackPorts: [config.registryPort, config.criImagePort],
       stateDir: join(config.dataDir, 'proxy'),

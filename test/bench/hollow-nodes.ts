@@ -105,7 +105,7 @@ export class HollowCluster {
       bundlePem: IDENTITY.caCertPem,
       signRequest: () => Promise.reject(new Error('nothing is signed here')),
     };
-    const keyring = { ca, trustedPem: ca.certPem, onKeysChange: () => () => undefined };
+    const keyring = { ca, trustedPem: ca.bundlePem, onKeysChange: () => () => undefined };
     const fail = (error: unknown) => log.error('the control plane ended', { error: String(error) });
     const control = createControlPlane(
       base,

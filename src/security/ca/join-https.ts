@@ -28,12 +28,12 @@ export interface JoinResponse {
   readonly localAddress: string | undefined;
 }
 
-/** The first certificate and its renewal. Those of other keys are dropped, because the token does not vouch for them. */
+/** The first certificate and its renewal. The token does not vouch for those of other keys. */
 function firstAuthorityIn(bundle: string): string | undefined {
   try {
     const all = certificatesIn(bundle).slice(0, 2);
     const { publicKey } = new X509Certificate(all[0] ?? '');
-    // Each is written anew, so that no text beside it is trusted.
+    // Each is encoded again, so that no text beside it is trusted.
     const parsed = all.map((pem) => new X509Certificate(pem));
     return bundleOf(parsed.filter((one) => one.publicKey.equals(publicKey)).map((one) => one.toString()));
   } catch {
