@@ -30,6 +30,9 @@ export class DeployError extends Error {
   readonly code = 'ERR_DEPLOY';
 }
 
+/** An image could not be pulled, and nothing was changed. The same command may succeed later. */
+export class PullError extends DeployError {}
+
 /** A failure that has been given to {@link Report.failure}. */
 export class ReportedError extends Error {
   readonly code = 'ERR_REPORTED';

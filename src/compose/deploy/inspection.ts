@@ -18,7 +18,7 @@ import { printable } from '../../base/printable.js';
 import { containersOf, serviceOf, templateOf } from './changes.js';
 import { rejectionText } from './progress.js';
 import { POLL_MS, type ProjectClient } from './project-client.js';
-import { DeployError, type Environment } from './environment.js';
+import { DeployError, PullError, type Environment } from './environment.js';
 
 /** A pod that an interrupted `up` left behind ends after this. The next inspection then deletes it. */
 const DEADLINE_SECONDS = 3_600;
@@ -201,7 +201,8 @@ export async function inspectImages(
         if (isPending && elapsedMs <= timeoutMs) continue;
         if ((isPending || outcome.type === 'failed') && !inspection.isOptional) {
           const text = outcome.type === 'failed' ? outcome.text : `timed out while ${reference} is being pulled`;
-          throw new DeployError(
+          const mayPass = outcome.type !== 'failed' || outcome.isUnpulled;
+          throw new (mayPass ? PullError : DeployError)(
             `${service}: ${printable(text)}${pushAdvice(outcome, reference, client.namespace)}\nNothing was changed.`,
           );
         }

@@ -65,9 +65,12 @@ export class ProjectClient {
     this.labelSelector = `${PROJECT_LABEL}=${objectName(project)}`;
   }
 
-  /** The same client, except that every write waits for `beforeWrite`, and fails with it. */
+  /** The same client, except that every write also waits for `beforeWrite`, and fails with it. */
   guardedBy(beforeWrite: () => Promise<void>): ProjectClient {
-    return new ProjectClient(this.client, this.clock, this.project, this.namespace, beforeWrite);
+    return new ProjectClient(this.client, this.clock, this.project, this.namespace, async () => {
+      await this.beforeWrite?.();
+      await beforeWrite();
+    });
   }
 
   /**

@@ -63,6 +63,8 @@ export interface UpRequest {
   readonly importer?: ((session: Session) => Importer) | undefined;
   /** Names what Docker on the user's machine has in place of these new claims. */
   readonly dockerData?: (claims: readonly ClaimPlan[]) => Promise<string[]>;
+  /** Runs after the warnings have been reported, and before the first change, which it prevents by rejecting. */
+  readonly approve?: () => Promise<void>;
 }
 
 const deployedAs = ({ workload }: ServicePlan, existing: readonly Stored[]) =>
@@ -240,6 +242,7 @@ export async function deploy(session: Session, source: Source, request: UpReques
   const recreated = plan.steps.flatMap(({ start, workload }) => (start === 'restarted' ? [workload] : []));
   report.progress(changesText(changes, observed.existing, recreated));
   if (request.isDryRun) return whole;
+  await request.approve?.();
   await execute(session, plan, observed, undo);
   await recordVersion(client, translation.services, session, { rewritten: policies });
   return whole;

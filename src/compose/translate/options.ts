@@ -55,5 +55,7 @@ export interface TranslateOptions {
   readonly dataNames?: DataNames | undefined;
   /** Project directories that a service can write to become volumes although they have files. */
   readonly importsDirectories?: boolean;
+  /** Mounted files go into Secrets, whatever their names and modes. */
+  readonly filesAreSecret?: boolean;
   readonly isDryRun?: boolean;
 }

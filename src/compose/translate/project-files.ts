@@ -129,7 +129,8 @@ function inChunks(files: readonly ProjectFile[]): ProjectFile[][] {
   return chunks;
 }
 
-export function projectedFiles(draft: Draft, files: readonly ProjectFile[], isSecret: boolean): Omit<Volume, 'name'> {
+export function projectedFiles(draft: Draft, files: readonly ProjectFile[], isPrivate: boolean): Omit<Volume, 'name'> {
+  const isSecret = isPrivate || draft.context.options.filesAreSecret === true;
   const sources = inChunks(files.flatMap(partsOf)).map((chunk): VolumeProjection => {
     const content: { data?: Record<string, string>; binaryData?: Record<string, string> } = {};
     const items = chunk.map(({ path, content: bytes, mode }, index): KeyToPath => {
