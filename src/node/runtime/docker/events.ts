@@ -4,7 +4,7 @@ import { backoffMs } from '../../../base/backoff.js';
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { jsonLines, type DockerEngine } from './engine.js';
-import { LABEL } from './labels.js';
+import { isGeneratedName, LABEL } from './labels.js';
 
 /** The events that change the result of `list`. This excludes the noise of every exec that a probe makes. */
 const EVENTS = ['create', 'start', 'die', 'oom', 'destroy'] as const;
@@ -85,6 +85,7 @@ export class EngineEvents {
 function changeOf(event: unknown): ContainerChange | undefined {
   if (typeof event !== 'object' || event === null || !('Actor' in event && 'Action' in event)) return undefined;
   const actor = event.Actor as { ID?: string; Attributes?: Record<string, string | undefined> } | undefined;
+  if (isGeneratedName(actor?.Attributes?.['name'])) return undefined;
   const podUid = actor?.Attributes?.[LABEL.podUid];
   const action = EVENTS.find((name) => name === event.Action);
   return actor?.ID === undefined || podUid === undefined || !action ? undefined : { action, id: actor.ID, podUid };

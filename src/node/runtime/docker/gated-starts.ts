@@ -7,7 +7,7 @@ import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { link, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { createServer, type Server, type Socket } from 'node:net';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Clock } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
@@ -66,6 +66,8 @@ export class GatedStarts {
 
   /** Listens for a container that is about to start. */
   async open(path: string): Promise<GatedStart> {
+    if (!this.owns(path))
+      throw new RuntimeError('ERR_RUN_CONTAINER', "the container's start directory is not this agent's");
     const start = new GatedStart(this.clock);
     const socket = join(path, SOCKET);
     await orAfter(
@@ -88,7 +90,7 @@ export class GatedStarts {
 
   async remove(path: string): Promise<void> {
     this.failures.delete(path);
-    await rm(path, { recursive: true, force: true });
+    if (this.owns(path)) await rm(path, { recursive: true, force: true });
   }
 
   /** Removes the directories of containers that are gone. */
@@ -97,6 +99,11 @@ export class GatedStarts {
       const path = join(this.directory, entry.name);
       if (entry.isDirectory() && !used.has(path)) await this.remove(path);
     }
+  }
+
+  /** A path comes from a label, which a container without a directory inherits from its image. */
+  private owns(path: string): boolean {
+    return /^[\da-f]{16}$/.test(basename(path)) && path === join(this.directory, basename(path));
   }
 
   private pathOf(name: string): string {

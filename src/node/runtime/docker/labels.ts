@@ -88,4 +88,10 @@ export function containerName(scope: string, container: string, pod: PodIdentity
   return `${prefix}_${container}_${pod.name}_${pod.namespace}_${pod.uid}_${attempt}`;
 }
 
+/**
+ * Whether the engine has chosen this name, as in `eager_turing`. Such a container is not the runtime's, whatever its
+ * labels: it may be a step of a build, which has those of its Dockerfile.
+ */
+export const isGeneratedName = (name = ''): boolean => /^\/?(?:[a-z]+_[a-z]+\d?|[\da-f]{12})$/.test(name);
+
 export const DEFAULT_SCOPE = 'node';

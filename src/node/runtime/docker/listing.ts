@@ -5,7 +5,7 @@ import type { SandboxNetwork } from '../sandbox-network.js';
 import type { DockerEngine } from './engine.js';
 import type { InspectionCache } from './inspection-cache.js';
 import type { Inventory } from './inventory.js';
-import { LABEL } from './labels.js';
+import { isGeneratedName, LABEL } from './labels.js';
 import { containerOf, isSandbox, sandboxOf, type InspectedContainer, type ListedContainer } from './observation.js';
 import type { SingleContainerPods } from './single-container-pods.js';
 
@@ -32,11 +32,12 @@ export class Listing {
     return known ? this.deps.inspections.named(known) : this.deps.inspections.of(await this.listed(uid), false);
   }
 
-  private listed(uid?: string): Promise<ListedContainer[]> {
+  private async listed(uid?: string): Promise<ListedContainer[]> {
     const label = [`${LABEL.scope}=${this.deps.scope}`, ...(uid === undefined ? [] : [`${LABEL.podUid}=${uid}`])];
-    return this.deps.engine.call((docker, cancellable) =>
+    const all = await this.deps.engine.call((docker, cancellable) =>
       docker.listContainers({ all: true, filters: { label }, ...cancellable }),
     );
+    return all.filter(({ Names }) => !isGeneratedName(Names?.[0]));
   }
 
   async observe(uid: string | undefined): Promise<Observed> {

@@ -10,6 +10,7 @@ import type { SandboxJoin } from './specification.js';
 /** One element of `GET /containers/json`. */
 export interface ListedContainer {
   readonly Id: string;
+  readonly Names?: readonly string[];
   readonly State: string;
   readonly Labels: LabelMap;
 }
