@@ -17,6 +17,7 @@ import { allows, fingerprintsOf, type Allowed, type Credentials } from './pull-r
 import { PullSlots } from './pull-slots.js';
 import { normalizeReference, parseReference, withDefaultTag } from './reference.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
+import { SELF_IMAGE } from '../../api/skein/self-image.js';
 import type { ClusterImages, LocatedImage } from './cluster-images.js';
 
 export type PullPolicy = 'Always' | 'IfNotPresent' | 'Never';
@@ -87,6 +88,7 @@ export class ImageManager {
   private readonly transfers = new Map<string, { readonly image: Promise<Image>; readonly namespaces: Set<string> }>();
   private readonly backoff: { readonly baseMs: number; readonly maxMs: number };
   private readonly slots: PullSlots;
+  private makingSelf: Promise<Image> | undefined;
 
   constructor(
     private readonly deps: ImageManagerDependencies,
@@ -102,9 +104,10 @@ export class ImageManager {
     const parsed = parseReference(written);
     if (!parsed.ok) return this.invalidName(request, parsed.reason);
     const { cluster } = this.deps;
-    const { domain } = parsed.reference;
+    const { domain, path } = parsed.reference;
     if (cluster?.isEndpoint(domain)) return this.invalidName(request, `${domain} is reserved: use ${CLUSTER_REGISTRY}`);
     if (cluster && domain === CLUSTER_REGISTRY) return this.backedOff(request) ?? this.fromCluster(request, cluster);
+    if (domain === 'docker.io' && path === SELF_IMAGE) return this.backedOff(request) ?? this.ofSelf(request);
     const reference = withDefaultTag(written);
     let present: Image | undefined;
     try {
@@ -149,6 +152,11 @@ export class ImageManager {
     return names;
   }
 
+  /** Lets the collector remove an image that this node can make again. */
+  async adopt(id: string): Promise<void> {
+    await this.deps.managed?.add(id, 'registry');
+  }
+
   /** Whose credentials let a pod use the image that is here by that reference. */
   async allowed(id: string, reference: string): Promise<Allowed> {
     return this.deps.managed?.pulls.allowed(id, reference);
@@ -176,6 +184,29 @@ export class ImageManager {
     const pull = { ...request, policy: 'Always', auths: [located.credentials] } as const;
     const result = present ? ({ ok: true, image: present } as const) : await this.transfer(pull, located.reference);
     return result.ok ? { ok: true, image: { ...result.image, digests: [located.publicReference] } } : result;
+  }
+
+  /** No tag or pull policy makes a node fetch this image: it always is the node's own release. */
+  private async ofSelf(request: ImageRequest): Promise<EnsuredImage> {
+    try {
+      return {
+        ok: true,
+        image: await (this.makingSelf ??= this.makeSelf().finally(() => (this.makingSelf = undefined))),
+      };
+    } catch (error) {
+      return this.failed(request, error);
+    }
+  }
+
+  private async makeSelf(): Promise<Image> {
+    const { runtime } = this.deps;
+    const { selfArchive, selfReference } = await import('./self-image.js');
+    const reference = await selfReference();
+    if (!(await runtime.imageStatus(reference))) await runtime.loadImage(await selfArchive(reference));
+    const image = await runtime.imageStatus(reference);
+    if (!image) throw new RuntimeError('ERR_IMAGE_MISSING', `the runtime has not loaded ${reference}`);
+    await this.adopt(image.id);
+    return image;
   }
 
   private invalidName({ reference, event }: ImageRequest, why: string): EnsuredImage {
