@@ -21,6 +21,7 @@ import { DEFINITIONS as INVENTORY_DEFINITIONS } from '../src/features/federation
 import { PROTECTION_DEFINITION } from '../src/features/federation/protection/definition.js';
 import { linkRoutes } from '../src/features/federation/routes.js';
 import { DEFINITIONS as SERVICE_DEFINITIONS } from '../src/features/federation/services/resources.js';
+import { buildRoutes } from '../src/features/builds/feature.js';
 import { registryRoutes } from '../src/features/registry/server/routes.js';
 import { rebootRoutes } from '../src/features/reboots/feature.js';
 import { rebalancingRoutes } from '../src/features/rebalancing/feature.js';
@@ -96,6 +97,10 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'GET /v2/*': ['pulls from the [registry](../apps/registry.md)', "`get` or `list` on the namespace's `images`"],
   'POST /v2/*': ['pushes to the registry', "`create` on the namespace's `images`"],
   'DELETE /v2/*': ['deletes a tag or an image', "`delete` on the namespace's `images`"],
+  'POST builds/*': [
+    'builds an image on a node, for [skein git](../apps/git.md#build-images)',
+    "`create` on `nodes/build` and on the pod's `pods/exec`",
+  ],
   'GET registry/*': ["lists a namespace's images", "`list` on the namespace's `images`"],
   'POST worker/join': ['admits a [worker](../install/workers.md)', 'join token in the body'],
   'POST worker/certificates': ["renews a worker's certificates", 'path, which workers have'],
@@ -149,6 +154,7 @@ function routeTable(): string {
     rebootRoutes,
     rebalancingRoutes,
     registryRoutes,
+    buildRoutes,
     rotationRoutes,
     workerRoutes,
   ].flatMap((routesOf) => routesOf(unused, unused));

@@ -66,12 +66,14 @@ const besides = {
     onResolve({ filter: /^@grpc\/(grpc-js|proto-loader)$/ }, ({ path, kind }) =>
       path.endsWith('proto-loader') || kind !== 'entry-point' ? { path: 'grpc', namespace: 'empty' } : undefined,
     );
-    // Nor does it build images, for which dockerode needs these.
+    // Nor does it build with BuildKit or from a directory, for which dockerode needs these.
     onResolve({ filter: /^(protobufjs|tar-fs|@balena\/dockerignore)$/ }, ({ path, importer }) =>
       importer.includes('/dockerode/') ? { path, namespace: 'empty' } : undefined,
     );
     // Engines behind SSH are never reached either.
-    onResolve({ filter: /^ssh2$/ }, () => ({ path: 'ssh2', namespace: 'empty' }));
+    onResolve({ filter: /^ssh2$/ }, ({ path, importer }) =>
+      importer.includes('/docker-modem/') ? { path, namespace: 'empty' } : undefined,
+    );
     onLoad({ filter: /.*/, namespace: 'empty' }, () => ({ contents: 'module.exports = {}' }));
     // Its entry for Node.js loads a native helper if it finds one, which the tests would have and users would not.
     onResolve({ filter: /^msgpackr$/ }, () => ({ path: join(root, 'node_modules/msgpackr/index.js') }));

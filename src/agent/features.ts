@@ -9,6 +9,7 @@ import { NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
 import { createBackups } from '../features/backups/feature.js';
 import { createProjectCommands } from '../features/compose/projects/feature.js';
+import { createBuilds } from '../features/builds/feature.js';
 import { combineFeatures } from '../features/feature.js';
 import { createFederation } from '../features/federation/feature.js';
 import { apiAddresses } from '../cluster/joining/joins.js';
@@ -74,6 +75,7 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
     rotation,
     workers,
     registry,
+    createBuilds(servers.calls),
     backups,
     projects,
     federation,

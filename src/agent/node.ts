@@ -8,6 +8,7 @@ import type { Pod } from '../api/types/core-v1.js';
 import { NodeFaults } from '../node/kubelet/node-faults.js';
 import { createNodeFeatures } from '../features/node-feature.js';
 import { dnsIp } from '../api/service-addresses.js';
+import { createNodeBuilds } from '../features/builds/node-feature.js';
 import { createNodeCompose } from '../features/compose/node-feature.js';
 import { createNodeFederation } from '../features/federation/node-feature.js';
 import { createNodeShutdown } from '../features/shutdown/node-feature.js';
@@ -48,6 +49,7 @@ import { withExecGate } from '../node/runtime/overriding.js';
 const nodeFeatures = ({ config, serviceCidr }: NodeSettings, { network, ruleEvents }: NodeNetworking) => [
   createNodeCompose(network, dnsIp(serviceCidr)),
   createNodeFederation,
+  createNodeBuilds(config),
   createNodeReboots(config),
   createNodeSleep(ruleEvents),
 ];

@@ -12,13 +12,14 @@ export function candidates(program: Command, words: readonly string[]): string[]
     command = command.commands.find((one) => one.name() === word || one.aliases().includes(word)) ?? command;
   }
   const before = command.options.find(({ short, long }) => [short, long].includes(words.at(-2)));
+  const visible = command.createHelp().visibleCommands(command);
   const possible =
     before?.argChoices ??
     (typed.startsWith('-')
       ? command.options.flatMap(({ long, hidden }) => (hidden || !long ? [] : [long]))
       : before?.required === true
         ? []
-        : command.commands.map((one) => one.name()));
+        : command.commands.filter((one) => visible.includes(one)).map((one) => one.name()));
   return possible.filter((one) => one.startsWith(typed)).toSorted((a, b) => (a < b ? -1 : 1));
 }
 

@@ -50,6 +50,7 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
       summary: 'Return a Compose project to its previous version',
       load: () => import('./commands/rollback.js'),
     },
+    { name: 'git', summary: 'Deploy Compose projects at every git push', load: () => import('./commands/git.js') },
     { name: 'apply', summary: 'Create or update objects from manifests', load: () => import('./commands/apply.js') },
     { name: 'scale', summary: 'Set the number of replicas', load: () => import('./commands/scale.js') },
     { name: 'rollout', summary: 'Manage a rollout', load: () => import('./commands/rollout.js') },

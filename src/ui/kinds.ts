@@ -4,6 +4,7 @@ import type { DaemonSet, Deployment, ReplicaSet, StatefulSet, ControllerRevision
 import type { CronJob, Job } from '../api/types/batch-v1.js';
 import type { Lease } from '../api/types/coordination-v1.js';
 import type {
+  ConfigMap,
   Event,
   Namespace,
   Node,
@@ -37,6 +38,7 @@ export const NODES = core<Node>('Node', 'nodes', false);
 export const NAMESPACES = core<Namespace>('Namespace', 'namespaces', false);
 export const SERVICES = core<Service>('Service', 'services');
 export const SECRETS = core<Secret>('Secret', 'secrets');
+export const CONFIG_MAPS = core<ConfigMap>('ConfigMap', 'configmaps');
 export const EVENTS = core<Event>('Event', 'events');
 export const CLAIMS = core<PersistentVolumeClaim>('PersistentVolumeClaim', 'persistentvolumeclaims');
 export const VOLUMES = core<PersistentVolume>('PersistentVolume', 'persistentvolumes', false);

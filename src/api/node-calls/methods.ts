@@ -324,6 +324,18 @@ export const NODE_METHODS = {
   },
   'trash.purge': { ...TRASH, route: `DELETE ${TRASH_PATH}/{id}`, parameters: { id: name } },
 
+  /** `api/skein/builds.ts` describes both streams. */
+  'builds.run': {
+    callers: 'peers',
+    route: 'POST /skein/v1/builds?namespace&pod',
+    parameters: { namespace: name, pod: name },
+    body: 'data',
+    result: { stream: BYTES },
+    // The engine writes the whole image to disk before it sends the first byte of it.
+    deadline: { silenceMs: 30 * MINUTE },
+    ownConnection: true,
+  },
+
   'logs.read': {
     callers: 'peers',
     route: 'GET /podLogs?namespace&labelSelector&container&sinceTime&tailLines&follow',

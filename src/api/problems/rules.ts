@@ -7,6 +7,7 @@ import { certificateRule } from './certificates.js';
 import { backupProblems, copyProblems, restoreProblems, salvageProblems, unsavedProblems } from './data.js';
 import { eventProblems } from './events.js';
 import { isolationProblems, releaseProblems } from './fleet.js';
+import { gitProblems } from './git.js';
 import { machineProblems } from './machines.js';
 import { named, problem, worstFirst, type Problem, type World } from './problem.js';
 import { workloadProblems } from './workloads.js';
@@ -26,6 +27,7 @@ export function allRules(local: Rule = () => []): Rule {
     events: eventProblems,
     copies: copyProblems,
     workloads: workloadProblems,
+    git: gitProblems,
     certificates: certificateRule(),
     peer: local,
   };

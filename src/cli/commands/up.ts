@@ -17,6 +17,7 @@ import { openSession, sourceOf, type SessionFlags } from '../compose/session.js'
 import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { UsageError } from '../failure.js';
+import { warnIfFromGit } from '../git/manual-change.js';
 import { jsonText, yamlText } from '../printers/documents.js';
 import { printable } from '../printers/printable.js';
 import { printProblems } from '../problems.js';
@@ -130,6 +131,7 @@ async function run(services: readonly string[], flags: Flags, context: CliContex
     return;
   }
   const { deployed, session } = await openSession(flags, context, project);
+  await warnIfFromGit(session);
   const imports = flags.import && (await import('../compose/import/import.js'));
   const request: UpRequest = {
     ...flags,

@@ -24,6 +24,7 @@ import { ProjectBackups } from './project/backups.js';
 import { CommandButtons, CommandOutput, useCommands } from './project/commands.js';
 import { ProjectVariables } from './project/variables.js';
 import { ProjectVersions } from './project/versions.js';
+import { GitCommit, ProjectGit, useGitReport } from './project/git.js';
 import { useVolumes, VolumeTable } from './volumes.js';
 
 interface Named {
@@ -77,6 +78,8 @@ function Project({ namespace, project }: Named): JSX.Element {
       about.namespace === namespace &&
       found?.components.some(({ kind, name }) => kind === about.kind && name === about.name),
   );
+  const report = useGitReport(namespace);
+  const git = report?.project === found?.name ? report : undefined;
   const up = { href: '#/projects', title: 'Projects' };
   if (!found)
     return (
@@ -102,6 +105,7 @@ function Project({ namespace, project }: Named): JSX.Element {
         of={[
           ['Namespace', namespace],
           ['Ready', `${ready} of ${wanted}`],
+          ['Commit', git && <GitCommit of={git} />],
           ['Addresses', addresses.length > 0 ? <Addresses of={addresses} /> : undefined],
         ]}
       />
@@ -136,6 +140,7 @@ function Project({ namespace, project }: Named): JSX.Element {
               />
             ),
           },
+          ...(git ? [{ id: 'git', title: 'Git', show: () => <ProjectGit of={git} /> }] : []),
           { id: 'volumes', title: 'Volumes', show: () => <ProjectVolumes namespace={namespace} project={project} /> },
           { id: 'log', title: 'Log', show: () => <ProjectLog pods={pods} /> },
           { id: 'variables', title: 'Variables', show: () => <ProjectVariables of={found} /> },

@@ -50,8 +50,8 @@ describe('the packed program', function () {
       assert(purls.has(`pkg:npm/${name.replace('@', '%40')}@${locked[`node_modules/${name}`].version}`), name);
     }
     const names = new Set<string>(components.map(({ name }: Json) => name));
-    // ssh2 is a dependency of dockerode that the bundle leaves out.
-    for (const name of ['mocha', 'esbuild', 'ssh2']) assert(!names.has(name), name);
+    // tar-fs is a dependency of dockerode that the bundle leaves out.
+    for (const name of ['mocha', 'esbuild', 'tar-fs']) assert(!names.has(name), name);
 
     // `npm audit --omit=dev` covers what is shipped, and packing has left the checkout's manifest as it was.
     const { dependencies, devDependencies } = read(join(ROOT, 'package.json'));

@@ -1,5 +1,6 @@
 /** How each folder of src/features is switched on and made to work. They act in this order. */
 import assert from 'node:assert/strict';
+import { EventEmitter } from 'node:events';
 import { receiverSecret } from '../../../src/api/alerts/receiver.js';
 import { BACKUP_DEFINITIONS } from '../../../src/api/backups/definitions.js';
 import { BACKUPSCHEDULES } from '../../../src/api/backups/resources.js';
@@ -21,6 +22,8 @@ import { createAlerts } from '../../../src/features/alerts/feature.js';
 import { Sender } from '../../../src/features/alerts/sender.js';
 import type { OpenTarget } from '../../../src/features/backups/controllers/actions.js';
 import { backupControllers } from '../../../src/features/backups/controllers/controllers.js';
+import { buildRoutes } from '../../../src/features/builds/feature.js';
+import { createNodeBuilds } from '../../../src/features/builds/node-feature.js';
 import { containersFor } from '../../../src/features/compose/containers.js';
 import { createRebalancing } from '../../../src/features/rebalancing/feature.js';
 import { SETTLE_MS } from '../../../src/features/rebalancing/nodes.js';
@@ -203,6 +206,24 @@ const rebalancing = (world: FeatureWorld): Scenario => ({
   },
 });
 
+/** A build reads no objects: a peer only authorizes it, and forwards it to its node. */
+const builds = (world: FeatureWorld): Scenario => ({
+  async act() {
+    const { clock } = world.cluster.workers[0]?.life ?? {};
+    assert.ok(clock);
+    const { handlers = {} } = createNodeBuilds({ runtime: 'fake', dockerHost: '' })({} as never, {} as never).attach(
+      {} as never,
+    );
+    const connect = () => ({ handlers, isOpen: () => true });
+    const [route] = buildRoutes(new SimNodeCalls({ clock, caller: {}, delayMs: () => 1, connect }));
+    const url = new URL(`https://peer/?namespace=${BYSTANDER}&pod=db`);
+    const build = async (mayExec: boolean) =>
+      route?.serve({ url, rest: WORKER, response: new EventEmitter(), isAllowed: () => mayExec } as never);
+    await assert.rejects(build(false), { code: 403 });
+    await world.finish(assert.rejects(build(true), { code: 400, message: /needs the runtime docker/ }));
+  },
+});
+
 function reboots(world: FeatureWorld): Scenario {
   let deps: RebootsDeps;
   return {
@@ -278,6 +299,7 @@ export const SCENARIOS = {
   workers,
   alerts,
   backups,
+  builds,
   compose,
   sleep,
   registry,

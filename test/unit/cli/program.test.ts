@@ -44,6 +44,7 @@ Deploy applications:
   start           Start stopped Compose services
   restart         Restart Compose services
   rollback        Return a Compose project to its previous version
+  git             Deploy Compose projects at every git push
   apply           Create or update objects from manifests
   scale           Set the number of replicas
   rollout         Manage a rollout

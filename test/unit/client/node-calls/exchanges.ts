@@ -222,6 +222,12 @@ export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
     request: { line: 'DELETE /skein/v1/volume-trash/data-1' },
     ...answers('{"id":"data-1"}'),
   },
+  'builds.run': {
+    parameters: { namespace: 'shop', pod: 'build-1' },
+    data: '{}\ntar',
+    request: { line: 'POST /skein/v1/builds?namespace=shop&pod=build-1', body: '{}\ntar' },
+    ...streams('{"isBuilt":true}\ntar'),
+  },
   'logs.read': {
     parameters: { namespace: 'shop', labelSelector: 'app=web', tailLines: '10', follow: 'true' },
     request: { line: 'GET /podLogs?namespace=shop&labelSelector=app%3Dweb&tailLines=10&follow=true' },

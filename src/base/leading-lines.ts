@@ -1,0 +1,34 @@
+/** Reads lines from the start of a stream, and then its remaining bytes. */
+export class LeadingLines {
+  private readonly chunks: AsyncIterator<Buffer>;
+  private unread: Buffer = Buffer.alloc(0);
+
+  constructor(
+    stream: AsyncIterable<Buffer>,
+    private readonly maxBytes: number,
+  ) {
+    this.chunks = stream[Symbol.asyncIterator]();
+  }
+
+  /** Rejects if the stream ends first, or the line is too long. */
+  async line(): Promise<string> {
+    const parts: Buffer[] = [];
+    for (let size = 0; !this.unread.includes('\n');) {
+      parts.push(this.unread);
+      if ((size += this.unread.length) > this.maxBytes)
+        throw new RangeError(`a line is longer than ${this.maxBytes} bytes`);
+      const next = await this.chunks.next();
+      if (next.done) throw new RangeError('the stream has ended early');
+      this.unread = next.value;
+    }
+    const end = this.unread.indexOf('\n');
+    parts.push(this.unread.subarray(0, end));
+    this.unread = this.unread.subarray(end + 1);
+    return Buffer.concat(parts).toString();
+  }
+
+  async *rest(): AsyncGenerator<Buffer> {
+    if (this.unread.length > 0) yield this.unread;
+    yield* { [Symbol.asyncIterator]: () => this.chunks };
+  }
+}

@@ -1,0 +1,200 @@
+/**
+ * `skein git add`. Only the runner reads the repository: it reports the host key and the projects that it finds, and this
+ * command pins and admits them. Every step can be repeated.
+ */
+import { identityToRecipient } from 'age-encryption';
+import { CONFIGMAPS, NAMESPACES, NODES, SECRETS } from '../../api/resource.js';
+import { objectName } from '../../api/skein/compose-names.js';
+import {
+  dataOf,
+  KEYS,
+  RUNNER_LABEL,
+  SETTINGS,
+  slotsOf,
+  type GitSettings,
+  type GitStatus,
+} from '../../api/skein/git-sources.js';
+import { printable } from '../../base/printable.js';
+import { sameJson } from '../../base/same-json.js';
+import type { CliContext } from '../context.js';
+import { CliError, UsageError } from '../failure.js';
+import { confirm } from '../service.js';
+import { checkDeployed, Follower, pendingIn } from './follow.js';
+import { checkNamespace, deleteAll, grant, namespacesOf, revoke } from './namespaces.js';
+import { clusterRights, hasClusterRights, POD_SECURITY, runnerObjects } from './objects.js';
+import { parseAddress } from './repository/remote.js';
+import { isSameServer, keysOf, settingsOf, type AddFlags } from './settings.js';
+import type { GitSource, Keys } from './source.js';
+
+const KEY_WAIT_MS = 10 * 60_000;
+/** Servers ban clients that fail to sign in too often. */
+const KEY_RETRY_MS = 20_000;
+
+async function checkBuilder(source: GitSource, node: string): Promise<void> {
+  const found = await source.find(NODES, '', node);
+  if (!found) throw new CliError(`there is no node ${node}; see skein get nodes`);
+  const runtime = found.status?.nodeInfo?.containerRuntimeVersion ?? '';
+  if (!runtime.startsWith('docker:'))
+    throw new CliError(`a build needs Docker Engine, but ${node} runs ${printable(runtime)}`);
+}
+
+async function install(
+  source: GitSource,
+  settings: GitSettings,
+  keys: Keys,
+  before: GitSettings | undefined,
+): Promise<GitSettings> {
+  const { client, name, namespace } = source;
+  const slots = slotsOf(name, settings);
+  for (const slot of slots) await checkNamespace(source, slot, settings);
+  const labels = { [RUNNER_LABEL]: name, [POD_SECURITY]: 'restricted' };
+  await source.apply(NAMESPACES, { metadata: { name: namespace, labels } });
+  const rights = clusterRights(name, settings);
+  if (hasClusterRights(settings)) for (const wanted of rights) await source.apply(...wanted);
+  else if (hasClusterRights(before)) await deleteAll(source, rights);
+  const isAdmitted = (one: string) => settings.projects.some((project) => objectName(project.name) === one);
+  const own = (await namespacesOf(source)).flatMap((one) => (one.deletionTimestamp ? [] : one.name));
+  for (const one of [...slots, ...own.filter(isAdmitted)]) await grant(source, one, settings);
+  const entries = Object.entries(keys).flatMap(([key, value]) =>
+    value ? [[key, Buffer.from(value).toString('base64')] as const] : [],
+  );
+  // The runner must not send the new server's token to the old one.
+  if (before && !isSameServer(settings.url, before)) await source.change(() => ({ isPaused: true }));
+  await source.apply(SECRETS, { metadata: { namespace, name: KEYS }, data: Object.fromEntries(entries) });
+  if (!before) await source.apply(CONFIGMAPS, { metadata: { namespace, name: SETTINGS }, data: dataOf(settings) });
+  const requested = await source.request(settings);
+  const { gitVersion } = await client.connection.json<{ gitVersion: string }>({ path: '/version' });
+  for (const wanted of runnerObjects(name, gitVersion)) await source.apply(...wanted);
+  return requested;
+}
+
+/** Resolves when the runner has read the repository. */
+async function reach(
+  source: GitSource,
+  settings: GitSettings,
+  follower: Follower,
+  flags: AddFlags,
+  context: CliContext,
+): Promise<GitStatus> {
+  const [{ clock, stdout }, { protocol, host }] = [context, parseAddress(settings.url)];
+  let status = await follower.answerTo(settings);
+  const hostKey = status.failure?.hostKey;
+  if (hostKey !== undefined) {
+    stdout.write(`Host key of ${host}:\n    ${printable(hostKey)}\n`);
+    await confirm('Is this the fingerprint that the server publishes?', flags, context);
+    status = await follower.answerTo(await source.request({ hostKey }));
+  }
+  const lacksKey = () => protocol === 'ssh' && status.failure?.reason === 'Denied';
+  if (lacksKey())
+    stdout.write(`Waiting until the repository has the deploy key (${printable(status.failure?.message ?? '')}).\n`);
+  for (const deadlineMs = clock.monotonicMs() + KEY_WAIT_MS; lacksKey() && clock.monotonicMs() < deadlineMs;) {
+    await clock.sleep(Math.min(settings.intervalMs, KEY_RETRY_MS));
+    status = await (settings.intervalMs > KEY_RETRY_MS ? follower.answerTo(await source.request()) : follower.print());
+  }
+  if (!status.failure) return status;
+  throw new CliError(
+    `${printable(status.failure.message)}\nThe settings are saved. When that is fixed, run skein git add ${source.name}`,
+  );
+}
+
+/** Gives the source the namespaces of the projects that it has found. Returns the request, if anything has changed. */
+async function admit(
+  source: GitSource,
+  settings: GitSettings,
+  { found = [] }: GitStatus,
+  flags: AddFlags,
+  context: CliContext,
+) {
+  const projects = new Map<string, GitSettings['projects'][number]>();
+  for (const { directory, name: current } of found) {
+    const earlier = settings.projects.find((one) => one.directory === directory)?.name;
+    const name = current ?? earlier;
+    if (name === undefined) continue;
+    const twin = projects.get(objectName(name));
+    if (twin)
+      throw new CliError(
+        printable(`${twin.directory} and ${directory} both have the project ${name}; set name in one of the files`),
+      );
+    await checkNamespace(source, objectName(name), settings, flags.adopt);
+    if (earlier !== undefined && earlier !== name)
+      await confirm(
+        printable(`The project ${earlier} is now named ${name}, and will start without its data.`),
+        flags,
+        context,
+      );
+    projects.set(objectName(name), { directory, name });
+  }
+  const granted = (await namespacesOf(source)).map(({ name }) => name);
+  const added = [...projects].filter(
+    ([namespace, { name }]) => !granted.includes(namespace) || !settings.projects.some((one) => one.name === name),
+  );
+  for (const [namespace, { directory }] of added) {
+    await grant(source, namespace, settings);
+    context.stdout.write(
+      `${directory === '.' ? 'The repository' : printable(directory)} deploys to the namespace ${namespace}.\n`,
+    );
+  }
+  for (const namespace of granted.filter((one) => !projects.has(one))) {
+    await revoke(source, namespace);
+    context.stdout.write(`The namespace ${namespace} is no longer deployed from Git, and keeps running.\n`);
+  }
+  const admitted = [...projects.values()];
+  return added.length === 0 && sameJson(admitted, settings.projects)
+    ? undefined
+    : source.request({ projects: admitted });
+}
+
+export async function add(
+  source: GitSource,
+  given: string | undefined,
+  flags: AddFlags,
+  context: CliContext,
+): Promise<void> {
+  const [{ name, namespace }, { stdout, stderr }] = [source, context];
+  const home = (await source.find(NAMESPACES, '', namespace))?.metadata;
+  if (home && home.labels?.[RUNNER_LABEL] !== name)
+    throw new CliError(`the namespace ${namespace} is in use; choose another name`);
+  if (home?.deletionTimestamp) throw new CliError(`${name} is still being removed; try again in a moment`);
+  const [before, stored] = [await source.findSettings(), await source.keys()];
+  const url = given ?? before?.url;
+  if (url === undefined) throw new UsageError(`${name} is a new source, so it needs the address of its repository`);
+  const wanted = settingsOf(url, flags, before);
+  const keys = await keysOf(
+    name,
+    flags,
+    isSameServer(url, before) ? stored : { ...stored, token: undefined, statusToken: undefined },
+    context,
+  );
+  if (flags.build) {
+    await checkBuilder(source, flags.build);
+    stderr.write(
+      `Warning: whoever can push can now read every image on ${flags.build}, and fetch URLs from its network\n`,
+    );
+  }
+  if (flags.privileged) stderr.write('Warning: whoever can push can now become root on every node\n');
+  const follower = new Follower(source, context);
+  await follower.print(true);
+  const settings = await install(source, wanted, keys, before);
+  if (parseAddress(url).protocol === 'ssh')
+    stdout.write(`Deploy key, which needs read access to the repository:\n    ${keys.sshPublicKey}\n`);
+  stdout.write(`Recipient for SOPS and age:\n    ${await identityToRecipient(keys.ageIdentity ?? '')}\n`);
+  if (settings.isPaused) return void stdout.write(`The settings apply after skein git resume ${name}.\n`);
+  let status = await reach(source, settings, follower, flags, context);
+  const request = settings.previews ? undefined : await admit(source, settings, status, flags, context);
+  if (request) status = await follower.answerTo(request);
+  const accepted = pendingIn(status);
+  if (flags.accept && accepted.length > 0) status = await follower.answerTo(await source.request({}, { accepted }));
+  const unread = (status.found ?? []).filter(({ directory, error }) => error && status.skipped?.includes(directory));
+  checkDeployed(
+    status,
+    unread.map(
+      ({ directory, error }) =>
+        `${directory === '.' ? '' : `${directory}: `}${error}; push a fix, and run skein git add ${name}`,
+    ),
+  );
+  stdout.write(
+    settings.previews
+      ? `Every branch that matches ${settings.previews.pattern} now gets a preview.\n`
+      : 'Every push is now deployed.\n',
+  );
+}

@@ -1,0 +1,109 @@
+/** What `skein git add` creates with its user's rights. These objects are all that a runner may do. Pure. */
+import type { KubeObject } from '../../api/object.js';
+import * as resources from '../../api/resource.js';
+import { BUILD_SUBRESOURCE } from '../../api/skein/builds.js';
+import {
+  KEYS,
+  RUNNER,
+  runnerNamespace,
+  SETTINGS,
+  SOURCE_LABEL,
+  STATUS,
+  type GitSettings,
+} from '../../api/skein/git-sources.js';
+import { SELF_MAIN, selfContainer } from '../../api/skein/self-image.js';
+
+export const POD_SECURITY = 'pod-security.kubernetes.io/enforce';
+const RBAC = 'rbac.authorization.k8s.io';
+
+const ref = (group: string, kind: string, namespaced = true): resources.ResourceRef => ({
+  group,
+  version: 'v1',
+  resource: `${kind.toLowerCase()}s`,
+  kind,
+  namespaced,
+});
+
+export type Wanted = readonly [resources.ResourceRef, KubeObject & { readonly rules?: object }];
+
+const binding = (source: string, kind: string, name: string) => ({
+  roleRef: { apiGroup: RBAC, kind, name },
+  subjects: [{ kind: 'ServiceAccount', namespace: runnerNamespace(source), name: RUNNER }],
+});
+
+/** Another `release` replaces the pod, which then has the code of its node's release. */
+export function runnerObjects(source: string, release: string): Wanted[] {
+  const metadata = { namespace: runnerNamespace(source), name: RUNNER };
+  const labels = { 'app.kubernetes.io/name': 'skein-git' };
+  const rules = [
+    { apiGroups: [''], resources: ['configmaps'], resourceNames: [SETTINGS], verbs: ['get', 'watch'] },
+    { apiGroups: [''], resources: ['configmaps'], resourceNames: [STATUS], verbs: ['get', 'patch'] },
+    { apiGroups: [''], resources: ['secrets'], resourceNames: [KEYS], verbs: ['get'] },
+    { apiGroups: ['coordination.k8s.io'], resources: ['leases'], verbs: ['get', 'create', 'update', 'patch'] },
+  ];
+  const container = {
+    ...selfContainer(RUNNER, [SELF_MAIN, 'git', 'runner', source]),
+    resources: { requests: { memory: '80Mi', cpu: '10m' }, limits: { memory: '1536Mi' } },
+    volumeMounts: [{ name: 'tmp', mountPath: '/tmp' }],
+  };
+  const template = {
+    metadata: { labels, annotations: { 'git.skein.dev/release': release } },
+    spec: { serviceAccountName: RUNNER, containers: [container], volumes: [{ name: 'tmp', emptyDir: {} }] },
+  };
+  return [
+    [resources.CONFIGMAPS, { metadata: { ...metadata, name: STATUS } }],
+    [resources.SERVICEACCOUNTS, { metadata }],
+    [ref(RBAC, 'Role'), { metadata, rules }],
+    [ref(RBAC, 'RoleBinding'), { metadata, ...binding(source, 'Role', RUNNER) }],
+    [resources.DEPLOYMENTS, { metadata, spec: { replicas: 1, selector: { matchLabels: labels }, template } }],
+  ];
+}
+
+export const hasClusterRights = (settings: GitSettings | undefined): boolean =>
+  settings?.build !== undefined || settings?.isPrivileged === true;
+
+export function clusterRights(source: string, { build, isPrivileged }: Partial<GitSettings>): Wanted[] {
+  const metadata = { name: `skein:git:${source}`, labels: { [SOURCE_LABEL]: source } };
+  const rules = [
+    ...(build
+      ? [{ apiGroups: [''], resources: [`nodes/${BUILD_SUBRESOURCE}`], resourceNames: [build.node], verbs: ['create'] }]
+      : []),
+    // `up` ties a service with host paths to a node.
+    ...(isPrivileged ? [{ apiGroups: [''], resources: ['nodes'], verbs: ['list'] }] : []),
+  ];
+  return [
+    [ref(RBAC, 'ClusterRole', false), { metadata, rules }],
+    [ref(RBAC, 'ClusterRoleBinding', false), { metadata, ...binding(source, 'ClusterRole', metadata.name) }],
+  ];
+}
+
+const ownedBy = (source: string, namespace: string) => ({
+  namespace,
+  name: 'skein.git',
+  labels: { [SOURCE_LABEL]: source },
+});
+
+export const projectRights = (source: string, namespace: string): Wanted => [
+  ref(RBAC, 'RoleBinding'),
+  { metadata: ownedBy(source, namespace), ...binding(source, 'ClusterRole', 'edit') },
+];
+
+const PRIVATE_RANGES = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10', '169.254.0.0/16'];
+export const PREVIEW_QUOTA = {
+  pods: '30',
+  persistentvolumeclaims: '10',
+  'services.loadbalancers': '0',
+  'services.nodeports': '0',
+};
+
+/** A preview reaches its own pods and the internet. Its node, which serves DNS, is always allowed. */
+export function previewLimits(source: string, namespace: string): Wanted[] {
+  const metadata = ownedBy(source, namespace);
+  const to = [{ podSelector: {} }, { ipBlock: { cidr: '0.0.0.0/0', except: PRIVATE_RANGES } }];
+  const limits = [{ type: 'Container', default: { memory: '1Gi' }, defaultRequest: { memory: '0' } }];
+  return [
+    [resources.RESOURCEQUOTAS, { metadata, spec: { hard: PREVIEW_QUOTA } }],
+    [ref('', 'LimitRange'), { metadata, spec: { limits } }],
+    [resources.NETWORKPOLICIES, { metadata, spec: { podSelector: {}, policyTypes: ['Egress'], egress: [{ to }] } }],
+  ];
+}

@@ -1,0 +1,233 @@
+/** Runs `up` for one project of a commit if it needs that, and records the outcome. */
+import { ApiError } from '../../../api/errors.js';
+import { oneLine } from '../../../api/problems/text.js';
+import { CONFIGMAPS } from '../../../api/resource.js';
+import { shortHash } from '../../../api/skein/compose-names.js';
+import { dataOf, REPORT, shortCommit, type GitDeployment, type GitSettings } from '../../../api/skein/git-sources.js';
+import { systemRandom } from '../../../base/random.js';
+import { PullError, ReportedError } from '../../../compose/deploy/environment.js';
+import { observe } from '../../../compose/deploy/observe.js';
+import { ProjectClient } from '../../../compose/deploy/project-client.js';
+import type { Source } from '../../../compose/deploy/resolve.js';
+import type { Session } from '../../../compose/deploy/session.js';
+import { up } from '../../../compose/deploy/up.js';
+import { ComposeError } from '../../../compose/problems.js';
+import { translate } from '../../../compose/translate/translate.js';
+import { CliError, describeFailure } from '../../failure.js';
+import type { TreeFiles } from '../repository/tree.js';
+import { BuilderUnavailable, buildImage, isInRegistry } from './builds.js';
+import { postCommitStatus } from './commit-status.js';
+import type { Run } from './context.js';
+import { dataWarnings } from './data-warnings.js';
+import { DeploymentLog, maskOf } from './log.js';
+import { checkPodSecurity } from './pod-security.js';
+import { filesOf, inputsOf, readAt, type Inputs, type Place, type Revision } from './projects.js';
+
+/** How long a deployment waits for an image that CI may still be building. */
+export const WAIT_MS = 30 * 60_000;
+const REPORT_MS = 2_000;
+const MAX_WARNINGS = 200;
+
+export interface Target extends Place {
+  readonly name: string;
+  readonly namespace: string;
+}
+
+type Prepared = ReturnType<typeof readAt> & Inputs & { readonly files: TreeFiles };
+
+class Held extends CliError {}
+
+/** Whether a deployment runs again although its files are the same. */
+export function runsAgain({ result, sync: answered }: GitDeployment, { sync }: GitSettings): boolean {
+  if (result === 'Deploying' || result === 'Waiting') return true;
+  return answered !== sync.number && (result !== 'Deployed' || sync.isForced === true);
+}
+
+export const failureText = (error: unknown): string =>
+  error instanceof ComposeError ? error.message : describeFailure(error).text.replace(/^error: /, '');
+
+const mayPass = (error: unknown) =>
+  error instanceof PullError || error instanceof BuilderUnavailable || (error instanceof ApiError && error.code >= 429);
+
+class Attempt {
+  private readonly warnings: string[] = [];
+  /** The failure of a rollout, which `up` reports before it rolls back. */
+  private cause: unknown;
+  private reported = '';
+  private reporting = Promise.resolve();
+
+  constructor(
+    private readonly run: Run,
+    private readonly target: Target,
+    private readonly log: DeploymentLog,
+    private state: GitDeployment,
+  ) {}
+
+  async perform(prepared: Prepared | ComposeError, isRepeated: boolean): Promise<void> {
+    const { commit, branch, subject } = this.state;
+    this.log.write(`Deploying ${shortCommit(commit)} of ${branch}: ${subject}\n`);
+    await this.save({});
+    if (!isRepeated) await postCommitStatus(this.run, this.state, this.log);
+    const cancel = this.run.clock.interval(REPORT_MS, () => void this.report());
+    const outcome = await (prepared instanceof ComposeError ? Promise.reject(prepared) : this.up(prepared))
+      .catch((error: unknown) => this.outcomeOf(error))
+      .finally(cancel);
+    if (outcome.result !== 'Waiting') await postCommitStatus(this.run, { ...this.state, ...outcome }, this.log);
+    await this.save(outcome);
+  }
+
+  private outcomeOf(error: unknown): Partial<GitDeployment> {
+    const cause = error instanceof ReportedError ? this.cause : error;
+    const message = oneLine(this.log.mask(failureText(cause)).split('\n', 1)[0] ?? '', 400);
+    if (error instanceof Held) {
+      const command = `skein git sync ${this.run.source.name} --accept`;
+      this.log.write(`Nothing was changed, because a warning about data is new. If it is intended, run ${command}\n`);
+      return { result: 'Held', message };
+    }
+    if (cause === error) this.log.write(`error: ${error instanceof PullError ? message : failureText(error)}\n`);
+    if (!mayPass(cause) || this.run.clock.nowMs() - this.state.sinceMs >= WAIT_MS) return { result: 'Failed', message };
+    this.log.write(`The runner keeps trying for ${WAIT_MS / 60_000} minutes.\n`);
+    return { result: 'Waiting', message };
+  }
+
+  private async up({ project, warnings, files, builds }: Prepared): Promise<Partial<GitDeployment>> {
+    const [{ storageClass, previews }, { namespace }] = [this.run.settings, this.target];
+    const source: Source = {
+      project,
+      translate: (options, warn = () => undefined) =>
+        translate(
+          project,
+          files,
+          { namespace, storageClass, filesAreSecret: files.secrets.size > 0, ...options },
+          warn,
+        ),
+      build: (wanted) => this.build(builds.filter(({ service }) => wanted.some((one) => one.service === service))),
+    };
+    const session = this.session();
+    const draft = source.translate(await observe(session.client));
+    const advice = previews ? 'override that in compose.preview.yaml' : 'skein git add --privileged allows that';
+    await checkPodSecurity(session.client, draft, advice);
+    const request = { services: [], deps: true, recreate: 'changed', undo: 'if-safe', removeOrphans: true } as const;
+    await up(session, source, { ...request, warnings, approve: async () => (previews ? undefined : this.approve()) });
+    return { result: 'Deployed', urls: draft.services.flatMap(({ urls }) => urls.map(this.log.mask)).slice(0, 5) };
+  }
+
+  private session(): Session {
+    const [{ source, clock, confirm, settings }, { name, namespace }, { write }] = [this.run, this.target, this.log];
+    const id = `git/${source.name}`;
+    return {
+      client: new ProjectClient(source.client, clock, name, namespace, confirm),
+      clock,
+      random: systemRandom,
+      timeoutMs: settings.timeoutMs,
+      // This runner has the Lease, so the project's lock need not wait for an earlier one.
+      owner: { id, hasEnded: (other) => other === id },
+      report: {
+        progress: write,
+        warning: (text) => {
+          this.warnings.push(this.log.mask(text.trimEnd()));
+          write(text);
+        },
+        failure: (error) => {
+          this.cause ??= error;
+          write(`error: ${failureText(error)}\n`);
+        },
+      },
+    };
+  }
+
+  private async approve(): Promise<void> {
+    const { settings, status } = this.run;
+    const found = dataWarnings(this.target.namespace, this.warnings);
+    if (found.size > MAX_WARNINGS) throw new CliError(`the project has more than ${MAX_WARNINGS} warnings about data`);
+    // A request that has been answered accepts nothing in later commits.
+    const requested = settings.sync.number === status.current.sync ? [] : (settings.sync.accepted ?? []);
+    const accepted = new Set([...(this.state.accepted ?? []), ...requested]);
+    const pending = [...found.keys()].filter((hash) => !accepted.has(hash));
+    if (pending[0] === undefined) return this.save({ accepted: [...found.keys()] });
+    this.state = { ...this.state, pending };
+    throw new Held(found.get(pending[0]) ?? '');
+  }
+
+  /** A second build of the same files would be another image, which restarts services and repeats Jobs. */
+  private async build(plans: Inputs['builds']): Promise<Map<string, string>> {
+    const images = new Map<string, string>();
+    for (const plan of plans) {
+      const [{ service, digest }, built] = [plan, this.state.built ?? []];
+      let image = built.find((one) => one.service === service && one.digest === digest)?.image;
+      if (image === undefined || !(await isInRegistry(this.run, image))) {
+        image = await buildImage(this.run, this.target.namespace, plan, this.log.write);
+        const others = built.filter(
+          (one) => one.service !== service && plans.some((other) => other.service === one.service),
+        );
+        await this.save({ built: [...others, { service, digest, image }] });
+      }
+      images.set(service, image);
+    }
+    return images;
+  }
+
+  private async save(changes: Partial<GitDeployment>): Promise<void> {
+    this.state = { ...this.state, ...changes };
+    await this.report();
+    await this.run.status.set(this.target.namespace, this.state);
+  }
+
+  /** The report only informs, so a deployment goes on without it. */
+  private report(): Promise<void> {
+    const [{ source, settings, confirm, stdout }, { name: project, namespace }] = [this.run, this.target];
+    const write = async () => {
+      const data = dataOf({
+        source: source.name,
+        url: settings.url,
+        project,
+        deployment: this.state,
+        log: this.log.tail,
+      });
+      if (data.json === this.reported) return;
+      await confirm();
+      await source.apply(CONFIGMAPS, { metadata: { namespace, name: REPORT }, data });
+      this.reported = data.json;
+    };
+    const warn = (error: unknown) => void stdout.write(`${namespace}: cannot store the log: ${failureText(error)}\n`);
+    return (this.reporting = this.reporting.then(write).catch(warn));
+  }
+}
+
+function prepare(run: Run, revision: Revision, files: TreeFiles, target: Target): Prepared | ComposeError {
+  if (revision.refusal !== undefined) return new ComposeError(revision.refusal);
+  try {
+    const { project, warnings } = readAt(run, revision, files, target);
+    if (project.name === target.name) return { project, warnings, files, ...inputsOf(run, revision, files, project) };
+    return new ComposeError(
+      `the project ${target.name} is now named ${project.name}, and would start without its data; change the name back, or admit it with skein git add ${run.source.name}`,
+    );
+  } catch (error) {
+    // Whatever a project's files cause must not stop the other projects.
+    return error instanceof ComposeError ? error : new ComposeError(failureText(error));
+  }
+}
+
+export async function deploy(run: Run, revision: Revision, target: Target): Promise<void> {
+  const [{ settings, status, clock }, { namespace, slug }, { id: commit, branch, subject }] = [run, target, revision];
+  const [before, files] = [status.of(namespace), filesOf(run, revision)];
+  const prepared = prepare(run, revision, files, target);
+  const mask = maskOf(run.keys, files.secrets);
+  const digest = prepared instanceof ComposeError ? shortHash(mask(prepared.message)) : prepared.digest;
+  const head = settings.previews && commit;
+  if (before?.digest === digest && !runsAgain(before, settings)) {
+    if (before.head === head) return;
+    // The new commit has the same preview.
+    await postCommitStatus(run, { ...before, commit }, run.stdout);
+    return status.set(namespace, { ...before, head });
+  }
+  const isRepeated = before?.digest === digest && before.sync === settings.sync.number;
+  const log = new DeploymentLog(clock.nowMs(), mask, (line) => run.stdout.write(`${namespace}: ${line}`));
+  const { accepted, built, urls } = before ?? {};
+  const sinceMs = isRepeated ? before.sinceMs : clock.nowMs();
+  const state = { namespace, branch, commit, subject, digest, sinceMs, accepted, built, urls, slug, head };
+  await new Attempt(run, target, log, { ...state, result: 'Deploying', sync: settings.sync.number }).perform(
+    prepared,
+    isRepeated,
+  );
+}

@@ -1,0 +1,56 @@
+/** The log of one deployment: bounded, printable and without the secrets that the runner knows. */
+import type { GitReport } from '../../../api/skein/git-sources.js';
+import { printable } from '../../../base/printable.js';
+import type { Keys } from '../source.js';
+
+export const MAX_LOG_CHARACTERS = 32_768;
+const MAX_LINE = 4_096;
+/** Shorter values, such as `true` and `8080`, occur by chance. */
+const SHORTEST_SECRET = 8;
+const MAX_SECRETS = 2_000;
+
+export const variablesIn = ({ variables = '{}' }: Keys) => JSON.parse(variables) as Record<string, string>;
+
+export type Mask = (text: string) => string;
+
+export function maskOf(keys: Keys, decrypted: Iterable<string> = []): Mask {
+  const values = [...Object.values(variablesIn(keys)), ...decrypted]
+    .flatMap((value) => value.split('\n'))
+    // A decrypted file may itself have variables.
+    .flatMap((line) => [line.trim(), line.slice(line.indexOf('=') + 1).trim()])
+    .filter((value) => value.length >= SHORTEST_SECRET);
+  const secrets = [...new Set([keys.token ?? [], keys.statusToken ?? [], values].flat())]
+    .slice(0, MAX_SECRETS)
+    .sort((a, b) => b.length - a.length);
+  return (text) => secrets.reduce((rest, secret) => rest.replaceAll(secret, '***'), text);
+}
+
+export class DeploymentLog {
+  private text = '';
+  private offset = 0;
+  /** A line waits for its end, because a secret may arrive in two parts. */
+  private unfinished = '';
+
+  constructor(
+    private readonly beganMs: number,
+    readonly mask: Mask,
+    private readonly echo: (line: string) => void,
+  ) {}
+
+  readonly write = (text: string): void => {
+    const lines = (this.unfinished + text).split(/\r\n|[\r\n]/);
+    this.unfinished = (lines.pop() ?? '').slice(0, MAX_LOG_CHARACTERS);
+    for (const line of lines) {
+      const shown = `${printable(this.mask(line).slice(0, MAX_LINE).replaceAll('\t', '  '))}\n`;
+      this.text += shown;
+      this.echo(shown);
+    }
+    if (this.text.length <= MAX_LOG_CHARACTERS) return;
+    const cut = this.text.indexOf('\n', this.text.length - MAX_LOG_CHARACTERS) + 1;
+    [this.text, this.offset] = [this.text.slice(cut), this.offset + cut];
+  };
+
+  get tail(): GitReport['log'] {
+    return { beganMs: this.beganMs, offset: this.offset, text: this.text };
+  }
+}

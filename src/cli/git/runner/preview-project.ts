@@ -1,0 +1,84 @@
+/** A project as a preview: it has its own host names and empty volumes, publishes no port, and sleeps. Pure. */
+import { SLEEP_AFTER } from '../../../api/skein/sleep.js';
+import type { Project } from '../../../compose/read/project.js';
+import {
+  child,
+  entriesOf,
+  isItems,
+  itemsOf,
+  mapEntries,
+  mappingAt,
+  textAt,
+  withEntries,
+  withFields,
+  without,
+  type Tree,
+} from '../../../compose/read/tree.js';
+import { objectName, shortHash } from '../../../compose/translate/names.js';
+
+const SLEEP = { [SLEEP_AFTER]: '15m' };
+/** A service's name and a branch's share one DNS label. */
+const MAX_PART = 31;
+
+const hashed = (label: string, name: string) => `${label.slice(0, MAX_PART - 7)}-${shortHash(name).slice(0, 6)}`;
+
+/** A part of a host name. It differs from those that are `taken`, because `a/b` and `a-b` are different branches. */
+export function slugOf(name: string, taken: readonly (string | undefined)[] = []): string {
+  const label = objectName(name);
+  return label.length > MAX_PART || taken.includes(label) ? hashed(label, name) : label;
+}
+
+function hostOf(service: Tree): unknown {
+  const value = child(child(service, 'x-skein'), 'host')?.value;
+  return (isItems(value) ? value[0]?.value : value) ?? undefined;
+}
+
+const isPublic = (port: Tree) =>
+  !/^(127\.|::1$)/.test(textAt(port, 'host_ip')) && ['', 'tcp'].includes(textAt(port, 'protocol'));
+
+function previewServices(section: Tree, suffix: string): Tree {
+  const pathOf = (service: Tree) => textAt(child(service, 'x-skein'), 'path');
+  const routed = [...entriesOf(section, 'services')]
+    .filter(([, service]) => hostOf(service) !== undefined)
+    .sort(([, a], [, b]) => pathOf(b).length - pathOf(a).length);
+  // Services that share a host keep sharing it, under the name of the one with the shortest path.
+  const owners = new Map(routed.map(([name, service]) => [hostOf(service), name]));
+  return mapEntries(section, 'services', (service, name) => {
+    const ports = itemsOf(child(service, 'ports'), 'ports');
+    const exposed = [
+      ...itemsOf(child(service, 'expose'), 'expose'),
+      ...ports.map((port) => ({
+        at: port.at,
+        value: `${textAt(port, 'target')}/${textAt(port, 'protocol') || 'tcp'}`,
+      })),
+    ];
+    const published = owners.size === 0 ? ports.find(isPublic) : undefined;
+    const owner = published ? name : owners.get(hostOf(service));
+    if (owner === undefined && exposed.length === 0) return service;
+    const own = child(service, 'x-skein') ?? mappingAt(service.at, {});
+    const options = withFields(own, {
+      host: owner === undefined ? undefined : `${slugOf(owner)}-${suffix}`,
+      port: published && !child(own, 'port') ? Number(textAt(published, 'target')) : undefined,
+    });
+    const annotations = child(service, 'annotations') ?? mappingAt(service.at, {});
+    return withEntries(without(service, 'ports'), [
+      ['annotations', child(own, 'sleep_after') ? annotations : withFields(annotations, SLEEP)],
+      ['expose', { at: service.at, value: exposed }],
+      ...(owner === undefined ? [] : [['x-skein', options] as const]),
+    ]);
+  });
+}
+
+/** These keys lead to what production uses too, such as an NFS export or a proxy's network. */
+const SHARING = ['external', 'name', 'driver', 'driver_opts'];
+const unshared = (definition: Tree) =>
+  textAt(child(definition, 'driver_opts'), 'type') === 'tmpfs' ? definition : SHARING.reduce(without, definition);
+
+/** `suffix` is `BRANCH.DOMAIN`. */
+export function asPreview(project: Project, suffix: string): Project {
+  const model = mapEntries(project.model, 'the file', (section, key) => {
+    if (key === 'services') return previewServices(section, suffix);
+    return key === 'volumes' || key === 'networks' ? mapEntries(section, key, unshared) : section;
+  });
+  return { ...project, model };
+}

@@ -1,0 +1,185 @@
+import assert from 'node:assert/strict';
+import { ignoredBy } from '../../../../src/cli/git/runner/dockerignore.js';
+import { slugOf } from '../../../../src/cli/git/runner/preview-project.js';
+import { fixture, read, type Contents } from './commit.js';
+
+const web = (keys = '') => ({ 'compose.yaml': `services: {web: {image: web, ${keys}}}` });
+const mounting = (path: string) => web(`volumes: ["${path}:/x:ro"]`);
+const link = (target: string) => ({ kind: 'link', target }) as const;
+
+describe('a project from Git', () => {
+  const refusals: Record<string, [Contents, RegExp]> = {
+    'a mount that leaves the repository': [mounting('../data'), /leads out of the repository/],
+    'an absolute env_file': [web('env_file: /outside/keys'), /leads out of the repository/],
+    'an absolute link': [{ ...web(), '.env': link('/outside/keys') }, /leads out of the repository/],
+    'a link that climbs through another': [{ ...mounting('./b'), 'd/a': link('..'), b: link('d/a/..') }, /leads out/],
+    'a loop of links': [{ ...mounting('./a'), a: link('a') }, /loop of symbolic links/],
+    'the home directory': [mounting('~/data'), /no home directory/],
+    'a submodule': [{ ...mounting('./lib/x'), lib: { kind: 'submodule' } }, /"lib" is a submodule/],
+    'a pointer of LFS': [{ ...mounting('./a'), a: 'version https://git-lfs.github.com/spec/v1\n' }, /in Git LFS/],
+    'a build without a builder': [{ 'compose.yaml': 'services: {web: {build: .}}' }, /may not build.*--build NODE/],
+    "a variable of the runner's environment": [web('command: "${PATH:?unset}"'), /unset/],
+  };
+  for (const [what, [contents, message]] of Object.entries(refusals))
+    it(`refuses ${what}`, () => assert.rejects(read(contents), message));
+
+  it('does not take the file of a directory above', () =>
+    assert.rejects(read({ ...web(), 'a/README': '' }, { path: ['*'] }, { directory: 'a' }), /"a" has no Compose file/));
+
+  it("has the name in its file, else the source's, or its directory's if there may be several", async () => {
+    const nameOf = async (path: string, head = '') =>
+      (await read({ 'deploy/compose.yaml': head + web()['compose.yaml'] }, { path: [path] }, { directory: 'deploy' }))
+        .project.name;
+    assert.deepEqual(
+      [await nameOf('deploy', 'name: own\n'), await nameOf('deploy'), await nameOf('*')],
+      ['own', 'shop', 'deploy'],
+    );
+  });
+
+  it('changes only with the files and variables that it uses', async () => {
+    const contents = { ...web('volumes: ["./www:/x:ro"], environment: [USED]'), 'www/a': '1' };
+    const digest = async (more = {}, variables = {}, id = 'c2') =>
+      (await read({ ...contents, ...more }, {}, { id, variables })).digest;
+    const first = await digest({}, {}, 'c1');
+    assert.equal(await digest({ README: '', '.env': 'OTHER=1' }, { UNUSED: '1' }), first);
+    for (const changed of [digest({ 'www/a': '2' }), digest({ 'www/b': '' }), digest({}, { USED: '1' })])
+      assert.notEqual(await changed, first);
+  });
+});
+
+describe('secrets in Git', () => {
+  const withEnv = (text: string) => read({ ...web(), '.env': text });
+  const sops = fixture('sops.env');
+
+  it('are read from the files of sops, also as Windows saves them', async () => {
+    for (const text of [sops, fixture('sops-partial-mac.env'), `\uFEFF${sops.replaceAll('\n', '\r\n')}`]) {
+      const { project, files } = await withEnv(text);
+      assert.deepEqual(['PASSWORD', 'EMPTY', 'QUOTED', 'PORT_unencrypted'].map(project.lookup), [
+        'correct horse',
+        '',
+        'two\nlines=ü',
+        '80',
+      ]);
+      assert.ok(files.secrets.has('correct horse'));
+    }
+  });
+
+  it('are refused after any change without sops', async () => {
+    const edits = [
+      [/^PASSWORD.*\n/m, ''],
+      [/^PASSWORD/m, 'OTHER'],
+      [/=80/, '=81'],
+      [/^/, 'NEW=1\n'],
+      [/^sops_mac.*\n/m, ''],
+    ] as const;
+    for (const [pattern, text] of edits) await assert.rejects(withEnv(sops.replace(pattern, text)), /its MAC is wrong/);
+    await assert.rejects(withEnv(sops.replace('=age1', '=age2')), /not encrypted for age1/);
+  });
+
+  it('are read from the files of age, and fail only the project that needs a damaged one', async () => {
+    const contents = { 'key.age': fixture('key.age'), 'other.age': 'damaged' };
+    assert.deepEqual([...(await read({ ...contents, ...mounting('./key') })).files.secrets], ['from age']);
+    await assert.rejects(read({ ...contents, ...mounting('./other') }), /"other" cannot be decrypted/);
+  });
+});
+
+describe('a build from Git', () => {
+  it('gets the files that are not ignored, and none decrypted', async () => {
+    const contents = {
+      ...web('build: .'),
+      Dockerfile: 'FROM a',
+      '.dockerignore': '*\r\n!key*\r\n!d/kept',
+      'key.age': fixture('key.age'),
+      'd/kept': '',
+      'd/not': '',
+    };
+    const [plan] = (await read(contents, { build: 'a' })).builds;
+    assert.deepEqual(
+      plan?.context.map(({ name }) => name),
+      ['.dockerfile.skein', '.dockerignore', 'key.age', 'd', 'd/kept'],
+    );
+    assert.deepEqual(plan.context[2]?.content, Buffer.from(fixture('key.age')));
+    assert.equal((await read({ ...contents, 'd/not': 'changed' }, { build: 'a' })).builds[0]?.digest, plan.digest);
+  });
+
+  it('is left out without a builder if the service names an image', async () => {
+    assert.deepEqual((await read(web('build: .'))).translation.builds, []);
+  });
+
+  it('refuses what would reach beyond the repository or its pod', async () => {
+    for (const build of [
+      '..',
+      '"https://example.com/a.git"',
+      '{dockerfile: /outside}',
+      '{network: host}',
+      '{ssh: [default]}',
+    ])
+      await assert.rejects(
+        read({ ...web(`build: ${build}`), Dockerfile: '' }, { build: 'a' }),
+        /the repository|a build from Git/,
+      );
+  });
+
+  it("follows the rules of Docker's documentation for .dockerignore", () => {
+    const isIgnored = ignoredBy('# a\n*/temp*\ntemp?\n**/*.go\n*.md\n!README*.md\nREADME-secret.md\n/out/\n[a-b].c');
+    const ignored = [
+      'a/temporary',
+      'a/temp/b',
+      'tempa',
+      'a.go',
+      'a/b/c.go',
+      'a.md',
+      'README-secret.md',
+      'out/a',
+      'b.c',
+    ];
+    assert.deepEqual(
+      [...ignored, '# a', 'a/b/temp', 'temp', 'ago', 'a/a.md', 'README.md', 'a/out', 'c.c'].filter(isIgnored),
+      ignored,
+    );
+  });
+});
+
+describe('a preview', () => {
+  const preview = (text: string, more = {}) =>
+    read({ 'compose.yaml': text, ...more }, { previews: '*', domain: 'try.test' });
+  const urlsOf = async (services: string) =>
+    (await preview(`services: {${services}}`)).translation.services.flatMap(({ urls }) => urls).sort();
+
+  it("replaces production's hosts, and keeps services together that share one", async () => {
+    const routed = (more = '') => `{image: a, x-skein: {host: shop.test, port: 80, ${more}}}`;
+    assert.deepEqual(await urlsOf(`web: ${routed()}, api: ${routed('path: /api')}, db: {image: a, ports: [5432]}`), [
+      'https://web-fix.try.test/',
+      'https://web-fix.try.test/api',
+    ]);
+  });
+
+  it('gives hosts to the public ports of a project that has none', async () => {
+    assert.deepEqual(await urlsOf('web: {image: a, ports: ["80:81"]}, admin: {image: a, ports: ["127.0.0.1:82:82"]}'), [
+      'https://web-fix.try.test/',
+    ]);
+  });
+
+  it('publishes no port, and has volumes of its own', async () => {
+    const { objects } = await preview(`
+      services: {web: {image: a, ports: ["80:80"], volumes: ["a:/a", "b:/b"]}}
+      volumes: {a: {external: true}, b: {driver_opts: {type: nfs, device: "files.test:/shop"}}}`);
+    assert.equal(objects.filter(({ kind }) => kind === 'PersistentVolumeClaim').length, 2);
+    assert.doesNotMatch(JSON.stringify(objects), /LoadBalancer|hostPort|files\.test/);
+  });
+
+  it('has its own override file and variables', async () => {
+    const { objects } = await preview(web()['compose.yaml'], {
+      '.env': fixture('sops.env').replace('=age1', '=age2'),
+      '.env.preview': 'URL=web-${SKEIN_PREVIEW}',
+      'compose.preview.yaml': 'services: {seed: {image: a, command: "${URL}"}}',
+    });
+    assert.match(JSON.stringify(objects), /web-fix\.try\.test/);
+  });
+
+  it('gets a short label that no other branch has', () => {
+    assert.equal(slugOf('Preview/a_b'), 'preview-a-b');
+    assert.notEqual(slugOf('preview-a-b', ['preview-a-b']), 'preview-a-b');
+    assert.equal(slugOf('a'.repeat(200)).length, 31);
+  });
+});

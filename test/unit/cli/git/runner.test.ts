@@ -1,0 +1,174 @@
+import assert from 'node:assert/strict';
+import { gitProblems } from '../../../../src/api/problems/git.js';
+import type { World } from '../../../../src/api/problems/problem.js';
+import { dataOf, RUNNER_LABEL, type GitDeployment, type GitSettings } from '../../../../src/api/skein/git-sources.js';
+import { branchesIn } from '../../../../src/cli/git/repository/branches.js';
+import { parseAddress } from '../../../../src/cli/git/repository/remote.js';
+import { statusRequest } from '../../../../src/cli/git/runner/commit-status.js';
+import { dataWarnings } from '../../../../src/cli/git/runner/data-warnings.js';
+import { runsAgain } from '../../../../src/cli/git/runner/deploy.js';
+import { DeploymentLog, maskOf, MAX_LOG_CHARACTERS } from '../../../../src/cli/git/runner/log.js';
+import { withAbsences } from '../../../../src/cli/git/runner/slots.js';
+import { settingsOf, type AddFlags } from '../../../../src/cli/git/settings.js';
+import { Warnings } from '../../../../src/compose/warnings.js';
+import { diskRefusal } from '../../../../src/features/builds/disk-limit.js';
+import { ADDRESS } from './commit.js';
+
+const SETTINGS = settingsOf(ADDRESS, {}, undefined);
+const FAILED: GitDeployment = {
+  namespace: 'shop',
+  branch: 'a',
+  commit: 'c1',
+  subject: '',
+  result: 'Failed',
+  sinceMs: 0,
+  sync: 0,
+};
+
+describe('the settings of a Git source', () => {
+  it("take Git's forms of an address, and never repeat a refused one", () => {
+    assert.deepEqual(Object.values(parseAddress('git@example.com:team/a.git')), [
+      'ssh',
+      'git',
+      'example.com',
+      22,
+      'team/a.git',
+    ]);
+    assert.deepEqual(Object.values(parseAddress('ssh://[::1]:2/~/a')), ['ssh', 'git', '[::1]', 2, '~/a']);
+    for (const text of [
+      'https://secret@a/b',
+      'https://a/b?secret',
+      'http://a/secret',
+      "git@a:secret'",
+      'git@a:--secret',
+      '/secret',
+    ])
+      assert.throws(
+        () => parseAddress(text),
+        ({ message }: Error) => !message.includes('secret'),
+      );
+  });
+
+  it('stay when they are not given again, except for the trust in another server', () => {
+    const before = settingsOf(
+      'git@a:b',
+      { branch: 'live', hostKey: `SHA256:${'a'.repeat(43)}`, build: 'n', buildMemory: '1g' },
+      undefined,
+    );
+    assert.deepEqual(settingsOf('git@a:b', {}, before), before);
+    assert.deepEqual(settingsOf('git@c:b', { build: false }, before), {
+      ...before,
+      url: 'git@c:b',
+      hostKey: undefined,
+      build: undefined,
+    });
+  });
+
+  it('refuse flags that are malformed or do not fit together', () => {
+    const previews = { previews: '*', domain: 'a.test' };
+    const wrong: AddFlags[] = [
+      { path: ['a/../..'] },
+      { interval: '0s' },
+      { previews: '*' },
+      { ...previews, slots: '0' },
+      { ...previews, privileged: true },
+      { build: 'n', buildDisk: '5' },
+    ];
+    for (const flags of wrong) assert.throws(() => settingsOf(ADDRESS, flags, undefined), { exitCode: 2 });
+    assert.throws(() => settingsOf(ADDRESS, previews, SETTINGS), /production's keys/);
+  });
+});
+
+describe('the Git runner', () => {
+  it('takes no list of branches that was cut off', () => {
+    const line = `003a${'a'.repeat(40)} refs/heads/a\n`;
+    assert.equal(branchesIn(Buffer.from(`${line}0000`)).heads.size, 1);
+    assert.throws(() => branchesIn(Buffer.from(line)), { reason: 'Unreachable' });
+  });
+
+  it('repeats an interrupted deployment by itself, a failed one on request, and a good one only by force', () => {
+    const repeated = (sync: GitSettings['sync']) =>
+      (['Deploying', 'Failed', 'Deployed'] as const)
+        .filter((result) => runsAgain({ ...FAILED, result }, { ...SETTINGS, sync }))
+        .join();
+    assert.deepEqual([{ number: 0, isForced: true }, { number: 1 }, { number: 1, isForced: true }].map(repeated), [
+      'Deploying',
+      'Deploying,Failed',
+      'Deploying,Failed,Deployed',
+    ]);
+  });
+
+  it('removes a preview only after its branch was missing for the whole time', () => {
+    const missing = withAbsences([FAILED], new Map(), 100, 10);
+    const returned = withAbsences(missing, new Map([['a', 'c1']]), 105, 10);
+    const resultAt = (before: GitDeployment[], nowMs: number) => withAbsences(before, new Map(), nowMs, 10)[0]?.result;
+    assert.deepEqual(
+      [resultAt(missing, 109), resultAt(missing, 110), resultAt(returned, 110)],
+      ['Failed', 'Removing', 'Failed'],
+    );
+  });
+
+  it('knows a warning about data on another line, but not for another service', () => {
+    function hashes(line: number, ...services: string[]): string[] {
+      const warnings = new Warnings();
+      for (const key of services.map((one) => `services.${one}.volumes[${line}]`))
+        for (const isAboutData of [true, false])
+          warnings.add({ file: 'compose.yaml', line }, `${key}: ${isAboutData}`, { key, isAboutData });
+      return [...dataWarnings('shop', warnings.lines()).keys()];
+    }
+    assert.deepEqual(hashes(1, 'a', 'b'), hashes(2, 'a', 'b'));
+    assert.deepEqual([hashes(1, 'a').length, hashes(1, 'a', 'b').length], [1, 2]);
+  });
+
+  it('keeps secrets and control characters out of a log of bounded size', () => {
+    const log = new DeploymentLog(
+      0,
+      maskOf({ token: 'abc', variables: '{"A":"long secret","B":"80"}' }, ['KEY=from a file\n']),
+      () => undefined,
+    );
+    for (const part of ['abc 80 long se', 'cret from a file\x1b\n']) log.write(part);
+    assert.equal(log.tail.text, '*** 80 *** ***\\x1b\n');
+    log.write('line\n'.repeat(10_000));
+    assert.ok(log.tail.text.length <= MAX_LOG_CHARACTERS && log.tail.text.startsWith('line\n'));
+  });
+
+  it("finds each forge's address for a commit status", () => {
+    const urlAt = (host: string) => statusRequest('shop', { ...SETTINGS, url: `git@${host}:a/b.git` }, FAILED).url;
+    assert.deepEqual(['github.com', 'gitlab.com', 'example.com'].map(urlAt), [
+      'https://api.github.com/repos/a/b/statuses/c1',
+      'https://gitlab.com/api/v4/projects/a%2Fb/statuses/c1',
+      'https://example.com/api/v1/repos/a/b/statuses/c1',
+    ]);
+  });
+
+  it('has its failures listed as problems, unless it is paused or its status is malformed', () => {
+    const status = dataOf({
+      sync: 0,
+      deployments: [FAILED],
+      skipped: ['b'],
+      failure: { reason: 'Denied', message: '', sinceMs: 0 },
+    });
+    function rules(settings: GitSettings, data = status): string[] {
+      const maps = [
+        { metadata: { name: 'settings' }, data: dataOf(settings) },
+        { metadata: { name: 'status' }, data },
+      ];
+      const list = (_: unknown, namespace?: string) =>
+        namespace ? maps : [{ metadata: { name: 'git-a', labels: { [RUNNER_LABEL]: 'a' } } }];
+      return gitProblems({ list } as unknown as World).map(({ rule }) => rule);
+    }
+    assert.deepEqual(rules(SETTINGS), ['GitDeploymentFailed', 'GitSourceUnreadable', 'GitSourceIncomplete']);
+    assert.deepEqual(
+      [rules({ ...SETTINGS, isPaused: true }), rules(SETTINGS, { json: '{"deployments":1}' })],
+      [[], []],
+    );
+  });
+
+  it("has a build stopped at its limit, and before the node's pods would be evicted", () => {
+    const room = (bavail: number, ffree = 50) => ({ bsize: 2 ** 30, blocks: 100, bavail, files: 100, ffree });
+    const refusal = (before: number, now: number, inodes?: number) =>
+      diskRefusal(room(before), room(now, inodes), 10 * 2 ** 30) ?? '';
+    assert.equal(refusal(50, 40), '');
+    assert.match([refusal(50, 39), refusal(5, 3), refusal(50, 50, 9)].join(), /took more.*less than.*inodes/);
+  });
+});
