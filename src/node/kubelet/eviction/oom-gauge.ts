@@ -9,8 +9,8 @@ import { memoryRoom } from './machine-readings.js';
 import type { Gauge } from './shortage-watch.js';
 import { bytesOf } from './usage.js';
 
-/** How long after a kill the runtime may take to report the container's end. */
-const RECENT_MS = 45_000;
+/** How long after a kill the runtime of an overloaded machine may take to report the container's end. */
+const RECENT_MS = 120_000;
 
 function limitOf({ spec }: Pod, name: string): number {
   const container = [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])].find((one) => one.name === name);

@@ -176,6 +176,17 @@ for (const version of [1, 2]) {
       assert.match((await check()) ?? '', /^Pod shop.hog had a process killed by the kernel/);
     });
 
+    it('names a killed pod whose end the runtime reports a minute late', async () => {
+      const check = watching(oomGauge(cgroups, clock));
+      put('proc/vmstat', 'oom_kill 0');
+      await check();
+      put('proc/vmstat', 'oom_kill 1');
+      const end = { state: 'exited', reason: 'OOMKilled', finishedAtMs: clock.nowMs() };
+      for (let round = 0; round < 6; round++) assert.equal(await check(), undefined);
+      Object.assign(pods[1]!.containers[0]!, end);
+      assert.match((await check()) ?? '', /^Pod shop.hog had a process killed by the kernel/);
+    });
+
     /** The causes in six checks of a machine that is at its quota of two cores, of which a pod uses `cores`. */
     const busy = async (name: string, cores: number) => {
       const check = watching(cpuGauge(cgroups));
