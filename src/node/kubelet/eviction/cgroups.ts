@@ -103,9 +103,11 @@ export class Cgroups {
 
   /** Empty until a pod has run in that cgroup. */
   podsMemory(): PodsMemory[] {
+    // Page tables and the like count against the limit, and cgroup v1 shows them only in this file.
+    const ofKernel = (folder: string) => kernelNumber(join(folder, 'memory.kmem.usage_in_bytes')) || 0;
     return this.shared('memory')
       .filter((folder) => ['kubepods', 'kubepods.slice'].includes(basename(folder)))
-      .map((folder) => ({ held: heldMemory(folder), ...this.memoryLimit(folder) }))
+      .map((folder) => ({ held: heldMemory(folder) + ofKernel(folder), ...this.memoryLimit(folder) }))
       .filter(({ held }) => held >= 0);
   }
 

@@ -20,8 +20,11 @@ export interface Scarcity {
   readonly describe: (amount: number, pod: Stored<Pod>) => string | undefined;
   /** Whether it is a problem even if no pod is the cause. A machine that is merely busy has none. */
   readonly isExhausted?: boolean;
-  /** The pod that uses most is evicted from this amount. Absent if other pods can live with the shortage. */
-  readonly eviction?: { readonly least: number; readonly resource: string } | undefined;
+  /**
+   * The pod that uses most is evicted from the amount `least`, unless all amounts add up to more than is `plausible`.
+   * Absent if other pods can live with the shortage.
+   */
+  readonly eviction?: { readonly least: number; readonly plausible: number; readonly resource: string } | undefined;
 }
 
 export interface Gauge {
@@ -108,7 +111,8 @@ export class ShortageWatch implements Service {
     if (text !== undefined) report.note(gauge.shortage, { pod: most?.pod, text });
     else if (scarcity.isExhausted) report.note(gauge.shortage, NO_POD);
     const { eviction } = scarcity;
-    if (most && eviction && most.amount >= eviction.least) this.deps.evict(most.pod, eviction.resource);
+    if (most && eviction && most.amount >= eviction.least && sum([...amounts.values()]) <= eviction.plausible)
+      this.deps.evict(most.pod, eviction.resource);
   }
 
   /** The average rates during the shortage; undefined while it is too young. */

@@ -60,7 +60,8 @@ export const openFilesGauge = (cgroups: Cgroups): Gauge => ({
     return {
       isExhausted,
       least: isExhausted ? LARGE * capacity : capacity / 2,
-      eviction: isExhausted ? { least: capacity / 2, resource: 'open-files' } : undefined,
+      // Processes that have inherited one file each count it.
+      eviction: isExhausted ? { least: capacity / 2, plausible: 1.25 * used, resource: 'open-files' } : undefined,
       measure: (pod) => sumOverProcesses(cgroups, pod, openFiles),
       describe: (count) => `used the most: ${count} open files, of ${capacity}.`,
     };

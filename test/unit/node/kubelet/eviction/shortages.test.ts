@@ -5,6 +5,7 @@ import {
   mkdtempSync,
   readFileSync,
   rmSync,
+  statSync,
   symlinkSync,
   linkSync,
   writeFileSync,
@@ -132,6 +133,11 @@ for (const version of [1, 2]) {
         assert.equal(limit(), either('-1', 'max'));
       });
 
+      it('leaves room for what the kernel holds for the pods', async () => {
+        if (version === 1) put('cgroup/host/kubepods/memory.kmem.usage_in_bytes', 200 * MI);
+        assert.equal(await limitWith(either(1000, 1200), 6048), 7200);
+      });
+
       it('leaves an administrator’s limit', async () => {
         put(file, 2048 * MI);
         assert.equal(await limitWith(1000, 6048), 2048);
@@ -244,13 +250,17 @@ for (const version of [1, 2]) {
     it('evicts a pod for open files only when the table is full', async () => {
       const check = watching(openFilesGauge(cgroups));
       for (let fd = 0; fd < 60; fd++) put(`proc/2/fd/${fd}`, '');
-      put('proc/sys/fs/file-nr', '80\t0\t100');
-      assert.match((await check()) ?? '', /^Pod shop.hog used the most/);
-      put('proc/sys/fs/file-nr', '95000\t0\t100000');
-      await check();
+      const own = statSync(join(root, 'proc/2/fd')).size || 60;
+      /** Both figures are multiples of the pod's descriptors. */
+      const checkWith = (used: number, capacity: number) => {
+        put('proc/sys/fs/file-nr', `${used * own}\t0\t${capacity * own}`);
+        return check();
+      };
+      assert.match((await checkWith(1.2, 1.5)) ?? '', /^Pod shop.hog used the most/);
+      await checkWith(5, 5);
+      await checkWith(0.5, 0.5);
       assert.deepEqual(evicted, []);
-      put('proc/sys/fs/file-nr', '95\t0\t100');
-      await check();
+      await checkWith(1.5, 1.5);
       assert.deepEqual(evicted, ['hog: open-files']);
     });
 
