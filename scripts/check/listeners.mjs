@@ -9,20 +9,24 @@ const MAKERS = /^(?:createServer|createSecureServer|createSocket|Server|WebSocke
 /** Commands and installers serve no cluster. */
 const OUTSIDE_THE_AGENT = /^src\/(?:cli|installation)\//;
 
-/** Why no pod or worker can stall or exhaust an agent through each. */
+/**
+ * Why each is not from the factory. Pods or workers do reach the API's port with its handshakes for links and joins, the
+ * probes, the userspace proxy and the forwarders.
+ */
 const EXEMPT = {
   'control/apiserver/http/listener.ts':
     'it has its own thread, requests wait in priority levels, and bodies and watches count as client memory',
   'features/federation/links/handshake.ts': 'it never listens, and only starts TLS on an accepted connection',
-  'features/federation/links/listener.ts': 'it only hands a limited number of connections to the handshake of links',
+  'features/federation/links/listener.ts': 'only a third site has it, and that runs no pods',
   'node/devices/node-devices.ts': 'only root can open its sockets',
   'node/dns/forwarder.ts': 'it only takes the reply to its own query',
   'node/ingress/free-port.ts': 'it only tests whether a port is free',
-  'node/network/paths/probe-sockets.ts': 'it answers one small datagram with another, and keeps nothing',
+  'node/network/paths/probe-sockets.ts': 'it answers only the signed probes of nodes, one datagram with another',
   'node/proxy/userspace/listener.ts': 'it only copies bytes for a limited number of flows',
   'node/runtime/cri/cni.ts': 'only the runtime can open its socket',
   'node/runtime/docker/gated-starts.ts': "it serves skein's own program once, before the container's begins",
-  'platform/net/tcp-forwarder.ts': 'it only copies bytes for a limited number of connections',
+  'platform/net/tcp-forwarder.ts':
+    'it only copies bytes for a limited number of connections, which addresses share fairly',
   'security/ca/join-endpoint.ts': 'it never listens, and serves one bounded request on an accepted connection',
   'security/ca/join-listener.ts': 'it listens only before the machine has joined',
 };

@@ -7,16 +7,21 @@
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { pipeline, type Duplex } from 'node:stream';
+import { FairPool } from '../../base/fair-pool.js';
 
 export interface TcpAddress {
   readonly host: string;
   readonly port: number;
 }
 
-/** Forwarders that are given the same object share the limit. */
-export class ConnectionLimit {
-  open = 0;
-  constructor(readonly max: number) {}
+/**
+ * Forwarders that are given the same object share the limit. Past it, the address that has the most connections loses
+ * its newest, so that one pod cannot keep all others out.
+ */
+export class ConnectionLimit extends FairPool {
+  constructor(max: number) {
+    super(() => max);
+  }
 }
 
 export interface TcpForwarderOptions {
@@ -65,11 +70,12 @@ export class TcpForwarder {
   private async forward(client: Socket): Promise<void> {
     const { limit, dial, onDialError } = this.options;
     client.on('error', ignore);
-    if (limit.open >= limit.max) return resetConnection(client);
-    limit.open++;
+    const place = { caller: client.remoteAddress ?? '', size: () => 1, evict: () => resetConnection(client) };
+    limit.charge(place);
+    if (client.destroyed) return;
     this.clients.add(client);
     client.once('close', () => {
-      limit.open--;
+      limit.release(place);
       this.clients.delete(client);
     });
     let upstream: Duplex | undefined;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { createServer, type AddressInfo, type Socket } from 'node:net';
+import { connect as connectFrom, createServer, type AddressInfo, type Socket } from 'node:net';
 import { PassThrough, type Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { deferred } from '../../../../src/base/deferred.js';
@@ -76,6 +76,21 @@ describe('a TCP forwarder', () => {
     first.end();
     await closed;
     assert.equal(await text(other.connect().end('again')), 'again');
+  });
+
+  it('makes room for another address when one has all places', async () => {
+    const { connect, port } = await forwarding(() => new PassThrough(), { limit: new ConnectionLimit(2) });
+    const opened = async () => {
+      const client = connect();
+      client.write('x');
+      await once(client, 'data');
+      return client;
+    };
+    const [older, newer] = [await opened(), await opened()];
+    const lost = assert.rejects(text(newer), RESET);
+    assert.equal(await text(connectFrom({ host, port, localAddress: '127.0.0.2' }).end('other')), 'other');
+    await lost;
+    assert.equal(await text(older.end('still')), 'still');
   });
 
   it('closes a stream whose dial ends after the forwarder was closed', async () => {
