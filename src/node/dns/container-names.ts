@@ -169,9 +169,12 @@ export function containerAddresses(
     networksFor(client, service, sources).some((one) =>
       network ? one.name.toLowerCase() === network : Boolean(number ?? pod) || one.aliases.includes(name),
     );
-  const own = candidates.filter((one) => isSameProject(client, one.service) && (!one.network || isMet(one)));
-  // Another project must not take a name that the client's search list would find in the cluster.
+  // Neither another project nor a host name may take a name that the client's search list would find in the cluster.
   const isTaken = () => [`.${home}${suffix}`, suffix, `.${domain}`, ''].some((end) => sources.isInZone(name + end));
+  const mayUseHost = candidates.some(({ pod }) => pod) && !isTaken();
+  const own = candidates.filter(
+    (one) => isSameProject(client, one.service) && (one.pod ? mayUseHost : !one.network || isMet(one)),
+  );
   const met = own.length > 0 || isTaken() ? own : withinReach(client, candidates, sources).filter(isMet);
   // As in the zone, a Service's own name hides the aliases of others. Both hide host names.
   const ranks = [own.filter(({ service }) => service.metadata.name === name), met.filter(({ pod }) => !pod)];

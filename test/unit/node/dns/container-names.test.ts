@@ -49,7 +49,7 @@ function resolverOf(client: string, pods: Record<string, number[]>) {
       ['shop', 'edge'].map((name) => ({ metadata: { name, labels: { 'networks.skein.dev/edge': '' } } })),
     ),
     podAt: () => ({ metadata: { ...metadata, ...spec.template.metadata } }),
-    isInZone: () => false,
+    isInZone: (name: string) => name === 'pod3.shop.svc.local',
   };
   return {
     ask: (name: string) => containerAddresses(name, '10.0.0.9', 'local', sources)?.join().replaceAll('10.0.0.', ''),
@@ -88,6 +88,10 @@ describe('the names of containers', () => {
       ['1', undefined],
       [undefined, undefined],
     ]);
+  });
+
+  it('leave its name to a Service that is named like a pod', () => {
+    assert.equal(resolverOf('member', { api: [3] }).ask('pod3.shop.svc.local'), undefined);
   });
 
   it('are found by address, and lead back to it', () => {
