@@ -127,7 +127,8 @@ function attachScript(veth: string, { mtu, pid, bridge, address, gateway, ipv6 }
 export async function attachedAddresses(pid: number): Promise<readonly string[]> {
   const read = (file: string) => readFile(`/proc/${pid}/net/${file}`, 'utf8').catch(() => '');
   const routes = await read('route');
-  if (!routes.split('\n').some((line) => line.split(/\s+/, 2).join() === 'eth0,00000000')) return [];
+  // Any route through the gateway counts, because a VPN client may have removed the default route.
+  if (!routes.split('\n').some((line) => /^eth0\s\w{8}\s(?!0{8})/.test(line))) return [];
   const [ipv4, ipv6] = await Promise.all([read('fib_trie'), read('if_inet6')]);
   const own = [...ipv4.matchAll(/\|-- (\S+)\n +\/32 host LOCAL/g)].map(([, address = '']) => address);
   const second = ipv6.split('\n').flatMap((line) => {

@@ -267,7 +267,8 @@ export class NodeNetwork implements Service, PathView {
     if (known?.pid === pid) return known.addresses;
     const began = clock.monotonicMs();
     const address = await this.pool.claim(sandboxId, cidr);
-    let addresses = present ? await attachedAddresses(pid) : [];
+    // The pod may have given itself further addresses, such as that of a tunnel.
+    let addresses = (present ? await attachedAddresses(pid) : []).filter((one) => one === address || one.includes(':'));
     if (!addresses.includes(address)) {
       const ipv6 = this.ipv6Of(identity, address);
       const to = { bridge: this.settings.bridge, gateway: formatIp(gatewayOf(cidr)), address, mtu, pid, ipv6 };
