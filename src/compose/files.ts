@@ -4,6 +4,8 @@ export interface FileFacts {
   readonly kind: 'file' | 'directory' | 'other';
   /** Permission bits. */
   readonly mode: number;
+  /** `UID:GID`, where files have owners. */
+  readonly owner?: string;
   /** The path with all symbolic links resolved. */
   readonly realPath: string;
 }

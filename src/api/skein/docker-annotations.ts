@@ -52,6 +52,10 @@ export const STOP_SIGNAL = 'skein.dev/stop-signal';
 export const ULIMITS = 'skein.dev/ulimits';
 /** On a pod of a project: where its containers get the read-only Docker API, as paths separated by commas. */
 export const DOCKER_SOCKET = 'skein.dev/docker-socket';
+/** On a pod of a project: the {@link KERNEL_DEVICES} that its containers get, separated by commas. */
+export const DEVICES = 'skein.dev/kernel-devices';
+/** On a pod: the owners of new directories in claims, as JSON such as `{"VOLUME/SUBPATH": "UID:GID"}`. */
+export const OWNERS = 'skein.dev/directory-owners';
 
 /**
  * `true` on a pod: an attach gets a container's output from its first byte. The start waits for the attach, for at most
@@ -70,6 +74,7 @@ export const PER_CONTAINER = [
   STOP_SIGNAL,
   ULIMITS,
   DOCKER_SOCKET,
+  DEVICES,
 ];
 
 export const containerAnnotation = ({ annotations }: ObjectMeta, key: string, container: string): string | undefined =>
@@ -116,6 +121,17 @@ export const mayHaveUlimit = (name: string, context: SecurityContext | undefined
   (name !== 'nice' && name !== 'rtprio') ||
   context?.privileged === true ||
   (context?.capabilities?.add ?? []).some((one) => /^((CAP_)?SYS_NICE|ALL)$/i.test(one));
+
+/** Devices that every machine has. A container gets one only with its capability, so Pod Security decides who may. */
+export const KERNEL_DEVICES: ReadonlyMap<string, string> = new Map([
+  ['/dev/net/tun', 'NET_ADMIN'],
+  ['/dev/fuse', 'SYS_ADMIN'],
+]);
+
+export function mayHaveDevice(path: string, addedCapabilities: readonly string[]): boolean {
+  const needed = KERNEL_DEVICES.get(path);
+  return needed !== undefined && addedCapabilities.some((one) => [needed, `CAP_${needed}`, 'ALL'].includes(one));
+}
 
 export const MAX_DNS_ALIASES = 64;
 

@@ -20,7 +20,12 @@ export const diskFiles: Files = {
       const stats = statSync(path);
       const kind = stats.isFile() ? 'file' : stats.isDirectory() ? 'directory' : 'other';
       // A pipe, as in `-f <(…)`, has no path.
-      return { kind, mode: stats.mode & 0o777, realPath: kind === 'other' ? path : realpathSync(path) };
+      return {
+        kind,
+        mode: stats.mode & 0o777,
+        owner: `${stats.uid}:${stats.gid}`,
+        realPath: kind === 'other' ? path : realpathSync(path),
+      };
     } catch (error) {
       if (['ENOENT', 'ENOTDIR', 'ELOOP', 'ERR_INVALID_ARG_VALUE'].includes((error as NodeJS.ErrnoException).code ?? ''))
         return undefined;

@@ -12,6 +12,10 @@ const devices: Check = ({ services }, { machines: { nodes } }) =>
       .map(([resource, advice]) => `${name} needs the device ${resource}, which no node offers: ${advice}`),
   );
 
+export const missingClaimText = (name: string, namespace: string): string =>
+  `the external volume ${name} is no claim in the namespace ${namespace}, so its services cannot start; ` +
+  'create that claim, or run up once without external, which makes it';
+
 const CHECKS: readonly Check[] = [devices];
 
 export const unmetNeeds: Check = (translation, observed) => CHECKS.flatMap((check) => check(translation, observed));

@@ -14,7 +14,7 @@ import type { ServicePlan, Translation } from '../translate/translate.js';
 import type { Warnings } from '../warnings.js';
 import { admissions, isPolicy } from './admission.js';
 import { changesText, containersOf, hasCompleted, planChanges, serviceOf } from './changes.js';
-import { unmetNeeds } from './checks.js';
+import { missingClaimText, unmetNeeds } from './checks.js';
 import { heldServices, heldText, reachesTrash, trashText, withoutHeld, withTrashNodes } from './container-data.js';
 import { claimsAfter, findMoves, withMoves } from './data-moves.js';
 import { editsOf, withDeployedJob } from './edits.js';
@@ -144,10 +144,7 @@ async function warnOfVolumes(
 ) {
   const at = child(project.model, 'volumes')?.at ?? project.model.at;
   const warn = (text: string) => request.warnings.add(at, text, { isAboutData: true });
-  for (const name of await missingClaims(client, part)) {
-    const text = `the external volume ${name} is no claim in the namespace ${client.namespace}, so its services cannot start`;
-    warn(`${text}; create that claim, or remove external`);
-  }
+  for (const name of await missingClaims(client, part)) warn(missingClaimText(name, client.namespace));
   const added = part.claims.filter(
     ({ object }) => !claims.some(({ metadata }) => metadata.name === object.metadata.name),
   );
@@ -257,7 +254,9 @@ export async function up(unlocked: Session, source: Source, request: UpRequest):
     await deploy(unlocked, source, request, first, { ...deployedImages(draft, first.existing), isDryRun: true });
     return;
   }
-  refuse(unmetNeeds(partOf(draft, chosenIn(draft, request, first)), first));
+  const chosen = partOf(draft, chosenIn(draft, request, first));
+  const missing = await missingClaims(unlocked.client, chosen);
+  refuse([...unmetNeeds(chosen, first), ...missing.map((name) => missingClaimText(name, unlocked.client.namespace))]);
   await request.importer?.(unlocked).prepare(draft);
   if (!(await unlocked.client.hasNamespace())) await unlocked.client.createNamespace();
   await withLock(unlocked, 'up', async (session) => {

@@ -11,6 +11,7 @@ import { attach, isMounted, pathBelow, type Placement } from './attach.js';
 import { present, type Context, type Draft } from './draft.js';
 import type { Field } from './field.js';
 import { DIRECTORY_ANNOTATION, objectName, shortHash } from './names.js';
+import { noteOwner } from './owners.js';
 import {
   getsEmptyDirectories,
   projectedFiles,
@@ -207,6 +208,7 @@ function copiedMount(draft: Draft, mount: Field, directories: ProjectDirectories
 function attachLocation(draft: Draft, origin: string, location: Location, placement: Placement, options?: Field): void {
   const { claimName, subPath } = location;
   draft.context.claims.use(claimName, origin, draft.key, options);
+  noteOwner(draft.context, claimName, location.root, subPath);
   attach(draft, { persistentVolumeClaim: { claimName } }, { ...placement, ...present({ subPath }) });
 }
 

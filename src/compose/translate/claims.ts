@@ -10,6 +10,7 @@ import {
   DIRECTORY_ANNOTATION,
   IMAGE_VOLUMES_ANNOTATION,
   objectName,
+  OWNERS_ANNOTATION,
   parseNote,
   PROJECT_ANNOTATION,
   PROJECT_LABEL,
@@ -59,6 +60,7 @@ export class Claims {
   private readonly claims = new Map<string, Claim>();
   private readonly external = new Set<string>();
   private readonly directories = new Map<string, Set<string>>();
+  private readonly owners = new Map<string, Map<string, unknown>>();
   private readonly imageVolumes = new Map<string, readonly ImageVolume[]>();
   /** The claims that have a volume and are not being deleted. */
   readonly withData: ReadonlyMap<string, PersistentVolumeClaim>;
@@ -126,6 +128,16 @@ export class Claims {
     return directories;
   }
 
+  /** The owners of a claim's directories. May be added to while it has no data. */
+  ownersOf(name: string): Map<string, unknown> {
+    const known = this.owners.get(name);
+    if (known) return known;
+    const noted = parseNote(this.withData.get(name)?.metadata.annotations?.[OWNERS_ANNOTATION]);
+    const owners = new Map(isRecord(noted) ? Object.entries(noted) : []);
+    this.owners.set(name, owners);
+    return owners;
+  }
+
   /** The `VOLUME`s of a service that this run or an earlier one has put into claims. The record outlives `down`. */
   imageVolumesOf(service: string): (ImageVolume & { readonly claim: string })[] {
     return [...this.imageVolumes].flatMap(([claim, volumes]) =>
@@ -161,10 +173,12 @@ export class Claims {
       const grows = !kept || (bytes ?? 0) > requestedBytes(kept);
       const directories = [...this.directoriesOf(name)].sort();
       const volumes = this.imageVolumes.get(name);
+      const owners = this.ownersOf(name);
       const annotations = {
         [PROJECT_ANNOTATION]: project,
         ...(directories.length > 0 && { [DIRECTORIES_ANNOTATION]: JSON.stringify(directories) }),
         ...(origin.startsWith('./') && { [DIRECTORY_ANNOTATION]: origin }),
+        ...(owners.size > 0 && { [OWNERS_ANNOTATION]: JSON.stringify(Object.fromEntries(owners)) }),
         ...(volumes && { [IMAGE_VOLUMES_ANNOTATION]: JSON.stringify(volumes) }),
       };
       const object: PersistentVolumeClaim = {

@@ -1,27 +1,39 @@
 /** Says when an update leaves data behind. The claim stays, but its service would start empty without a word. */
 import type { KubeObject } from '../../api/object.js';
 import type { PodSpec } from '../../api/types/core-v1.js';
+import { isRecord } from '../../base/is-record.js';
 import type { Context } from './draft.js';
+import { objectName, ORIGIN_ANNOTATION, parseNote, SERVICE_LABEL } from './names.js';
 
 const claimsOf = ({ spec }: KubeObject): string[] =>
   ((spec as { template?: { spec?: PodSpec } } | undefined)?.template?.spec?.volumes ?? []).flatMap(
     (one) => one.persistentVolumeClaim?.claimName ?? [],
   );
 
-/** `workloads` has the new workload of each service, by the service's name in the files. */
-export function warnOfDroppedClaims(
-  { root, claims, options }: Context,
-  workloads: ReadonlyMap<string, KubeObject>,
-): void {
-  const used = new Set([...workloads.values()].flatMap(claimsOf));
-  for (const [key, { metadata }] of workloads) {
-    const live = (options.existing ?? []).filter((one) => one.metadata.name === metadata.name);
-    for (const claim of new Set(live.flatMap(claimsOf))) {
-      if (used.has(claim) || !claims.withData.has(claim)) continue;
-      root
-        .get('services')
-        .get(key)
-        .warnOfData(`it no longer mounts the volume ${claim}; that keeps its data, which no other volume gets`);
-    }
+const serviceOf = ({ metadata }: KubeObject) => metadata.labels?.[SERVICE_LABEL] ?? '';
+
+/** Two directories of the same name are one project, and an `up` in one leaves the objects of the other alone. */
+function isFromElsewhere({ metadata }: KubeObject, { project }: Context): boolean {
+  const origin = parseNote(metadata.annotations?.[ORIGIN_ANNOTATION]);
+  return isRecord(origin) && origin['directory'] !== project.directory;
+}
+
+export function warnOfDroppedClaims(context: Context, workloads: readonly KubeObject[]): void {
+  const { root, claims, options, project } = context;
+  const services = root.get('services');
+  const written = new Map(services.entries().map(([key, field]) => [objectName(key), field]));
+  const disabled = new Set(Array.from(project.disabled.keys(), objectName));
+  const used = new Set(workloads.flatMap(claimsOf));
+  const users = new Map(options.existing?.flatMap((one) => claimsOf(one).map((claim) => [claim, one] as const)));
+  // After `down`, no workload says what it has mounted. A new claim may then be taking the place of an old one.
+  const addsClaim = [...used].some((name) => claims.isOwn(name) && !claims.withData.has(name));
+  for (const [name, claim] of claims.withData) {
+    if (used.has(name)) continue;
+    const user = users.get(name);
+    const service = user && written.get(serviceOf(user));
+    const text = `mounts the volume ${name}; that keeps its data, which no other volume gets`;
+    if (service) service.warnOfData(`it no longer ${text}`);
+    else if ((user ? !disabled.has(serviceOf(user)) : addsClaim) && !isFromElsewhere(user ?? claim, context))
+      services.warnOfData(`none of these ${text}`);
   }
 }

@@ -17,6 +17,8 @@ export const REPLACED_JOB_ANNOTATION = 'compose.skein.dev/replaced-job';
 export const EMPTY_DIRECTORIES_ANNOTATION = 'compose.skein.dev/empty-directories';
 /** On a claim: the project directories below its own that are mounted from it, as a JSON list. */
 export const DIRECTORIES_ANNOTATION = 'compose.skein.dev/directories';
+/** On a claim: the `UID:GID` of its project directories when it was made, as a JSON object by their paths in it. */
+export const OWNERS_ANNOTATION = 'compose.skein.dev/owners';
 /** On a claim: the project directory that it represents, such as `./data`. */
 export const DIRECTORY_ANNOTATION = 'compose.skein.dev/directory';
 /** On a claim: the images' `VOLUME`s that it holds, as a JSON list. */

@@ -26,6 +26,7 @@ import { addMounts } from './mounts.js';
 import { objectName } from './names.js';
 import { addNames, linkedNames } from './networks.js';
 import type { Home, TranslateOptions } from './options.js';
+import { addOwners } from './owners.js';
 import { place } from './placement.js';
 import { addPolicies } from './policies.js';
 import { addPorts } from './ports.js';
@@ -258,6 +259,7 @@ export function translate(project: Project, files: Files, options: TranslateOpti
   checkNames(all);
   const pods = new Map(owners.map(({ draft }) => [draft.key, draft]));
   for (const draft of pods.values()) joinGuests(draft, dependencies);
+  for (const draft of pods.values()) addOwners(draft);
   const homes = place([...pods.values()], context);
   const between = podDependencies(
     all.map(({ draft }) => draft),
@@ -273,10 +275,10 @@ export function translate(project: Project, files: Files, options: TranslateOpti
       return draft ? [planOf(membersOf(draft), draft, between)] : [];
     }).values(),
   ].flat();
-  const workloads = ordered.flatMap(([key]) =>
-    planned.filter(({ plan }) => plan.name === pods.get(key)?.name).map(({ plan }) => [key, plan.workload] as const),
+  warnOfDroppedClaims(
+    context,
+    planned.map(({ plan }) => plan.workload),
   );
-  warnOfDroppedClaims(context, new Map(workloads));
   skipUnused(root);
   refuse(reportLeftovers(root));
 

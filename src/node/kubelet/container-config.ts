@@ -11,6 +11,7 @@ import type { ContainerConfig, Image, Mount } from '../runtime/runtime.js';
 import { grantedTo } from './allocation.js';
 import { NOTE, specHash } from './container-notes.js';
 import { containerResources } from './container-resources.js';
+import { giveToOwner } from './directory-owners.js';
 import { ContainerConfigError, environmentOf, expand, expandAll, type Environment } from './environment.js';
 import type { Action } from './plan.js';
 import { IMAGE_VOLUMES_NOTE } from '../images/image-collector.js';
@@ -131,6 +132,7 @@ async function mountsOf(context: ConfigContext, env: Environment): Promise<Mount
     const volume = context.volumes.get(mount.name);
     if (!volume) throw new ContainerConfigError(`cannot find volume "${mount.name}" to mount into container`);
     const hostPath = await sourcePath(context, volume, mount, index, env);
+    if (!volume.readOnly && !volume.isUnmanaged) await giveToOwner(context.pod, mount, hostPath);
     mounts.push({
       hostPath,
       containerPath,

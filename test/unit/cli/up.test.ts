@@ -86,6 +86,9 @@ describe('skein up on an API server', function () {
     writeFileSync(join(dir, 'external.yaml'), text);
     const { err } = await cli(`up -p external --dry-run=server -f ${join(dir, 'external.yaml')}`);
     assert.deepEqual(err.match(/the external volume \w+ is no claim/g), ['the external volume kept is no claim']);
+    const real = await cli(`up -p external -f ${join(dir, 'external.yaml')}`);
+    assert.match(real.err, /^error: the external volume kept is no claim .* run up once without external/m);
+    assert.deepEqual([real.code, await state('external')], [1, [[], [], []]]);
   });
 
   it("shows each problem on one line, whatever the user's text contains", async () => {

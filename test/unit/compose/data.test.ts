@@ -62,6 +62,28 @@ describe("a Compose project's data", () => {
     );
   });
 
+  it('is not left behind without a warning by a Job, a removed service, or after down', () => {
+    const project = (service: string, volume: string, options = {}, more = '') =>
+      translated(
+        `services: {${service}: {image: a, volumes: ["${volume}:/d"], ${more}}}\nvolumes: {a: , b: }`,
+        {},
+        options,
+      );
+    const [server, job] = [after(project('my_db', 'a')), after(project('my_db', 'a', {}, 'restart: "no"'))];
+    const later = [
+      project('my_db', 'b', server),
+      project('my_db', 'b', job, 'restart: "no"'),
+      project('renamed', 'b', server),
+      project('my_db', 'b', { ...server, existing: [] }),
+      project('renamed', 'a', server),
+      project('my_db', 'b', { claims: [...server.claims, ...bound(project('my_db', 'b'))] }),
+    ];
+    assert.deepEqual(
+      later.map((one) => saying(one, /mounts the volume a;/)),
+      [1, 1, 1, 1, 0, 0],
+    );
+  });
+
   it('hides no files that appear later without a warning', () => {
     const compose = 'services: {app: {image: a, volumes: ["./a.pem:/a.pem:ro", "./conf:/conf:ro", "./data:/data"]}}';
     const [first, late] = [after(translated(compose)), / is not mounted, because/];
