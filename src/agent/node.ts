@@ -46,8 +46,11 @@ import { createPodManagement } from './pod-management.js';
 import { withExecGate } from '../node/runtime/overriding.js';
 
 /** The features that run on every node. They are listed here, so that no kind of node can be wired without them. */
-const nodeFeatures = ({ config, serviceCidr }: NodeSettings, { network, ruleEvents }: NodeNetworking) => [
-  createNodeCompose(network, dnsIp(serviceCidr)),
+const nodeFeatures = (
+  { config, clusterCidr, serviceCidr, sites }: NodeSettings,
+  { network, ruleEvents }: NodeNetworking,
+) => [
+  createNodeCompose(network, dnsIp(serviceCidr), { clusterCidr, serviceCidr }, sites.servers.calls),
   createNodeFederation,
   createNodeBuilds(config),
   createNodeReboots(config),

@@ -11,7 +11,7 @@ export const TRANSFER_GROUP = 'transfer.skein.dev';
  */
 export interface WorkerRight {
   readonly verb: 'get' | 'create' | 'update';
-  readonly resource: 'volumes' | 'mounts' | 'images' | 'archives' | 'announcements';
+  readonly resource: 'volumes' | 'mounts' | 'images' | 'archives' | 'announcements' | 'containers';
   /**
    * The parameter that names the object. It must be in the path or query, because no body is read before authorization.
    */

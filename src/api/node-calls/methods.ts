@@ -286,6 +286,19 @@ export const NODE_METHODS = {
     parameters: { namespace: text, reference: text, pullSecrets: listOf(text) },
   },
 
+  /**
+   * Sends what the Docker Engine API answers to `query` about a container of a Compose project. `service` is
+   * `SERVICE.NAMESPACE`; `id` and `name` are those that the reader knows it by.
+   */
+  'containers.read': {
+    callers: { verb: 'get', resource: 'containers', object: 'service' },
+    route: 'GET /skein/v1/containers/{service}/{topic}?pod&id&name&query',
+    parameters: { service: name, topic: matching(/^(logs|stats)$/), pod: name, id: text, name: text, query: text },
+    result: { stream: BYTES },
+    deadline: { answerMs: 30 * SECOND, silenceMs: 24 * 60 * MINUTE },
+    ownConnection: true,
+  },
+
   'reboot.state': {
     callers: 'peers',
     route: 'GET /skein/v1/reboot',

@@ -16,6 +16,7 @@ export const MEMBER = 'compose.skein.dev/member';
 export const DESCRIPTION = 'compose.skein.dev/description';
 
 export const MAX_NETWORKS = 64;
+export const MAX_OBSERVED = 256;
 /** The longest value of either JSON annotation, in characters. */
 export const MAX_NOTE_LENGTH = 65_536;
 
@@ -46,6 +47,10 @@ export interface Description {
   readonly env: readonly string[];
   /** Such as `80/tcp`. */
   readonly ports: readonly string[];
+  /** The namespaces whose containers it wants to observe through its `docker.sock`, with their logs and statistics. */
+  readonly observes?: readonly string[] | undefined;
+  /** The namespaces that may observe it. */
+  readonly observers?: readonly string[] | undefined;
 }
 
 export const isNetworkLabel = (key: string): boolean => key.startsWith(NETWORK_LABEL_PREFIX);
@@ -94,7 +99,8 @@ export const memberOf = reader<Member>(MEMBER, ({ networks }) =>
 
 export const descriptionOf = reader<Description>(
   DESCRIPTION,
-  ({ name = '', image, labels, env, ports }) =>
+  ({ name = '', image, labels, env, ports, observes = [], observers = [] }) =>
+    [observes, observers].every((list) => isListOf(list, MAX_OBSERVED, isText)) &&
     isText(name) &&
     isText(image) &&
     isRecord(labels) &&
@@ -107,6 +113,17 @@ export type NamespaceLookup = (name: string) => KubeObject | undefined;
 
 export const isSameProject = ({ metadata: one }: KubeObject, { metadata: other }: KubeObject): boolean =>
   one.namespace === other.namespace && one.labels?.[PROJECT_LABEL] === other.labels?.[PROJECT_LABEL];
+
+export const consentsTo = (service: KubeObject, { metadata: { namespace = '' } }: KubeObject): boolean =>
+  descriptionOf(service)?.observers?.includes(namespace) === true;
+
+/**
+ * Whether one service gets the logs and statistics of another. Both must agree: logs hold secrets, and the labels of an
+ * uninvited container could claim a proxy's host names.
+ */
+export const mayObserve = (viewer: KubeObject, service: KubeObject): boolean =>
+  descriptionOf(viewer)?.observes?.includes(service.metadata.namespace ?? '') === true &&
+  (isSameProject(viewer, service) || consentsTo(service, viewer));
 
 /** A label can cost a hash, and every DNS query and list of containers asks for many. */
 const labels = new WeakMap<JoinedNetwork, string>();

@@ -3,7 +3,8 @@ import { DESCRIPTION, MAX_NOTE_LENGTH, MEMBER } from '../../api/skein/compose-ne
 import type { Description, Member } from '../../api/skein/compose-networks.js';
 import { DOCKER_SOCKET } from '../../api/skein/docker-annotations.js';
 import { LACKS_LABELS } from '../read/project.js';
-import type { Draft } from './draft.js';
+import { namespacesIn } from './docker-socket.js';
+import { present, type Draft } from './draft.js';
 import { EXPOSURE_ANNOTATION } from './exposure.js';
 import type { Membership } from './membership.js';
 import type { Reach } from './ports.js';
@@ -24,7 +25,7 @@ function portsOf({ draft, declared }: Described): string[] {
   return [...new Set(all)].filter((one) => /^\d{1,5}\/(tcp|udp|sctp)$/.test(one));
 }
 
-function descriptionOf(one: Described): Description {
+function descriptionOf(one: Described, observers: readonly string[]): Description {
   const { service, key, context } = one.draft;
   const textsOf = (section: string) =>
     service
@@ -44,6 +45,7 @@ function descriptionOf(one: Described): Description {
       .filter(([name, value]) => PROXY_VARIABLES.includes(name) && value !== undefined)
       .map((pair) => pair.join('=')),
     ports: portsOf(one),
+    ...present({ observes: one.draft.observes, observers }),
   };
 }
 
@@ -73,7 +75,8 @@ export function describeServices(all: readonly Described[], keepsHosts: boolean)
     const { service, objects, host, name, context } = one.draft;
     const { isIsolated, translatesRoutes, keepsPods } = context.exposure;
     const membership = all.find(({ draft }) => draft === host) ?? one;
-    const isSeen = hasSocket || membership.networks.some(({ isShared }) => isShared);
+    const observers = namespacesIn(context.root.get('x-skein').get('observers'), context);
+    const isSeen = hasSocket || observers.length > 0 || membership.networks.some(({ isShared }) => isShared);
     const marks = Object.entries({
       isolated: isIsolated,
       open: !isIsolated,
@@ -83,7 +86,7 @@ export function describeServices(all: readonly Described[], keepsHosts: boolean)
     const notes = {
       [EXPOSURE_ANNOTATION]: marks.flatMap(([mark, applies]) => (applies && !keepsPods ? [mark] : [])).join(),
       [MEMBER]: isSeen || isIsolated || hasDirectNames(service) ? JSON.stringify(memberOf(one, membership)) : '',
-      [DESCRIPTION]: isSeen ? JSON.stringify(descriptionOf(one)) : '',
+      [DESCRIPTION]: isSeen ? JSON.stringify(descriptionOf(one, observers)) : '',
     };
     // Some of a service's labels might route to it without the password that the others set.
     if (isSeen && (notes[DESCRIPTION].length > MAX_NOTE_LENGTH || service.has(LACKS_LABELS))) {

@@ -53,6 +53,8 @@ export class Draft {
   readonly constraints: NodeSelectorRequirement[] = [];
   /** The services that run in its pod, in the order in which they start. */
   readonly guests: Draft[] = [];
+  /** The namespaces whose logs and statistics it wants from `docker.sock`. */
+  readonly observes: string[] = [];
   private numbered = 0;
 
   constructor(

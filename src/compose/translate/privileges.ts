@@ -1,10 +1,13 @@
 /** The user that a service runs as, and what it may use of its machine: capabilities, devices, CPU and memory. */
 import { posix } from 'node:path';
 import {
+  DEVICES,
   IMAGE_GROUPS,
   IMAGE_USER,
   isGroupName,
+  KERNEL_DEVICES,
   MAX_IMAGE_GROUPS,
+  mayHaveDevice,
   mayHaveUlimit,
   signalNumberOf,
   STOP_SIGNAL,
@@ -12,6 +15,7 @@ import {
   ULIMITS,
 } from '../../api/skein/docker-annotations.js';
 import { SAFE_SYSCTLS } from '../../api/safe-sysctls.js';
+import type { Deployment } from '../../api/types/apps-v1.js';
 import type { SecurityContext } from '../../api/types/core-v1.js';
 import { quote } from '../problems.js';
 import { present, type Draft } from './draft.js';
@@ -107,6 +111,16 @@ export function addProcessSettings(draft: Draft): void {
   }
 }
 
+/** An administrator who offers a device has chosen the machines for it, and a deployed service keeps its pod. */
+function isOffered({ context: { options } }: Draft, resource: string): boolean {
+  const nodes = options.machines?.nodes;
+  if (nodes) return nodes.some(({ status }) => Number(status?.allocatable?.[resource]));
+  return (options.existing ?? []).some((one) => {
+    const { initContainers = [], containers = [] } = (one as Deployment).spec?.template?.spec ?? {};
+    return [...initContainers, ...containers].some(({ resources }) => resources?.limits?.[resource]);
+  });
+}
+
 /**
  * Devices are requested, not mounted: the scheduler then picks a machine that has them, and the container needs no
  * privileges.
@@ -114,7 +128,11 @@ export function addProcessSettings(draft: Draft): void {
 function devicesOf(draft: Draft): Record<string, string> {
   const { service } = draft;
   const wanted: Record<string, string> = {};
-  const request = (resource: string, count: number, advice: string) => {
+  const { privileged, capabilities } = draft.container.securityContext ?? {};
+  const added = privileged ? ['ALL'] : (capabilities?.add ?? []);
+  const request = (field: Field, resource: string, count: number, advice: string) => {
+    if (draft.context.options.isDryRun && !isOffered(draft, resource))
+      field.warn(`a node must offer the device ${resource}: ${advice}`);
     wanted[resource] = String(count);
     draft.devices.set(resource, advice);
     draft.isExclusive = true;
@@ -128,8 +146,15 @@ function devicesOf(draft: Draft): Record<string, string> {
     if (source.startsWith('/')) {
       const name = objectName(posix.relative('/dev', source));
       const line = `${name}=${source}${target === source ? '' : ` as=${target}`}`;
-      request(`skein.dev/${name}`, 1, `add ${quote(line)} to the setting devices of the machine that has it`);
-    } else request(source.split('=', 1)[0] ?? source, 1, "install the vendor's CDI file or device plugin");
+      const capability = target === source ? KERNEL_DEVICES.get(source) : undefined;
+      if (capability && mayHaveDevice(source, added) && !isOffered(draft, `skein.dev/${name}`)) {
+        draft.annotate(DEVICES, source);
+        draft.isExclusive = true;
+        continue;
+      }
+      const advice = `add ${quote(line)} to the setting devices of the machine that has it`;
+      request(device, `skein.dev/${name}`, 1, capability ? `${advice}, or ${capability} to cap_add` : advice);
+    } else request(device, source.split('=', 1)[0] ?? source, 1, "install the vendor's CDI file or device plugin");
   }
   const reserved = service.get('deploy').get('resources').get('reservations').get('devices').items();
   for (const gpu of [...reserved, ...service.get('gpus').oneOrMore()]) {
@@ -141,6 +166,7 @@ function devicesOf(draft: Draft): Record<string, string> {
     const isAll = !count.isSet || ['all', '-1'].includes(count.required());
     if (isAll) gpu.warn('the service gets one GPU; give a count for more');
     request(
+      gpu,
       GPU,
       isAll ? 1 : (count.integer(1) ?? 1),
       "install NVIDIA's container toolkit on the machine that has the GPU",

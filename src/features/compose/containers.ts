@@ -1,4 +1,4 @@
-/** The containers that a pod sees through `docker.sock`: those on the networks that it has joined. Pure. */
+/** The containers that a pod sees through `docker.sock`: those on its networks, and those that it may observe. Pure. */
 import { createHash } from 'node:crypto';
 import { keyOf, type KubeObject } from '../../api/object.js';
 import { SERVICE_LABEL } from '../../api/skein/compose-labels.js';
@@ -6,6 +6,7 @@ import {
   DESCRIPTION,
   descriptionOf,
   isSameProject,
+  mayObserve,
   MEMBER,
   memberOf,
   sharedNetworks,
@@ -27,6 +28,8 @@ export interface Container extends Description, Replica {
   readonly networks: readonly JoinedNetwork[];
   /** Is known only for the viewer itself. */
   readonly hostname?: string | undefined;
+  /** `SERVICE.NAMESPACE`, if the viewer may read its logs and statistics. */
+  readonly observed?: string | undefined;
 }
 
 export interface Viewer {
@@ -35,6 +38,8 @@ export interface Viewer {
   /** The runtime's id, which proxies read from `/proc` to find themselves. */
   readonly id: string | undefined;
   readonly address: string | undefined;
+  /** Its Service, which says what it observes. The world may hold only the Services of another namespace. */
+  readonly service?: KubeObject | undefined;
 }
 
 export interface World {
@@ -77,12 +82,14 @@ export function containersFor(viewer: Viewer, world: World): { containers: Conta
   const oversized = new Set<string>();
   for (const service of world.services) {
     const { namespace = '', annotations = {}, creationTimestamp } = service.metadata;
-    const networks = oversized.has(namespace) ? undefined : meeting(pod, joined, service, world);
+    if (oversized.has(namespace)) continue;
+    const isObserved = viewer.service !== undefined && mayObserve(viewer.service, service);
+    const networks = meeting(pod, joined, service, world) ?? (isObserved ? [] : undefined);
     const description = networks && descriptionOf(service);
     if (!networks || !description) continue;
     const replicas = [...world.replicasOf(service)];
     if (service === self && address && !replicas.some((one) => one.address === address))
-      replicas.push({ address, isReady: true });
+      replicas.push({ address, isReady: true, pod: pod.metadata.name, node: pod.spec?.nodeName });
     const group = groups.get(namespace) ?? { count: 0, characters: 0, containers: [] };
     groups.set(namespace, group);
     group.count += replicas.length;
@@ -105,6 +112,7 @@ export function containersFor(viewer: Viewer, world: World): { containers: Conta
         isReady: isViewer || replica.isReady,
         created: creationTimestamp ?? '',
         networks,
+        ...(isObserved && { observed: `${service.metadata.name}.${namespace}`, pod: replica.pod, node: replica.node }),
         hostname: isViewer ? (pod.spec?.hostnameOverride ?? pod.metadata.name) : undefined,
       });
     }

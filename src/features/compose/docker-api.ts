@@ -17,7 +17,7 @@ export interface Reply {
 export type Filters = ReadonlyMap<string, readonly string[]>;
 
 export const failure = (status: number, message: string): Reply => ({ status, body: { message } });
-export const REFUSAL = failure(403, 'this docker.sock is served by skein, and only lists and inspects containers');
+export const REFUSAL = failure(403, 'this docker.sock is served by skein, and cannot change or enter containers');
 
 /** Clients send each filter as a list, or as the keys of an object. Undefined for invalid ones. */
 export function parseFilters(text: string | null): Filters | undefined {
@@ -75,7 +75,9 @@ const endpointsOf = ({ networks, address }: Container) =>
     ]),
   );
 
-const hostConfigOf = ({ networks }: Container) => ({ NetworkMode: networks[0]?.name ?? 'host' });
+const hostConfigOf = ({ networks, observed }: Container) => ({
+  NetworkMode: networks[0]?.name ?? (observed ? 'none' : 'host'),
+});
 
 const summaryOf = (container: Container) => ({
   Id: container.id,
@@ -122,8 +124,21 @@ const networksOf = (containers: readonly Container[]) =>
     Scope: 'local',
   }));
 
-/** Answers a GET, other than that of the events. `path` is without the version. */
-export function replyTo(path: string, filters: Filters, containers: readonly Container[]): Reply {
+/** Names come last, because a service may choose another's id as its name. */
+export const containerNamed = (key: string, containers: readonly Container[]): Container | undefined =>
+  containers.find(({ id, hostname }) => hostname === key || (key.length >= 12 && id.startsWith(key))) ??
+  containers.find(({ name }) => name === key);
+
+export const noSuchContainer = (key: string): Reply => failure(404, `No such container: ${key}`);
+
+/** Monitors relate the use of containers to this. */
+export interface Machine {
+  readonly NCPU: number;
+  readonly MemTotal: number;
+}
+
+/** Answers a GET that is no stream. `path` is without the version. */
+export function replyTo(path: string, filters: Filters, containers: readonly Container[], machine: Machine): Reply {
   const ok = (body: unknown) => ({ status: 200, body });
   const [, resource, key = '', view, ...rest] = path.split('/');
   const { length } = containers;
@@ -132,15 +147,20 @@ export function replyTo(path: string, filters: Filters, containers: readonly Con
     return ok({ Platform: { Name: 'skein' }, Version: VERSION, ApiVersion: API_VERSION, MinAPIVersion: '1.12' });
   if (path === '/info') {
     const counts = { Containers: length, ContainersRunning: length };
-    return ok({ Name: 'skein', ServerVersion: VERSION, ...counts, Swarm: { LocalNodeState: 'inactive' } });
+    return ok({
+      ID: 'skein',
+      Name: 'skein',
+      OSType: 'linux',
+      ServerVersion: VERSION,
+      ...machine,
+      ...counts,
+      Swarm: { LocalNodeState: 'inactive' },
+    });
   }
   if (path === '/containers/json') return ok(containers.filter((one) => passes(one, filters)).map(summaryOf));
   if (resource === 'containers' && key !== '' && view === 'json' && rest.length === 0) {
-    // Names come last, because a service may choose another's id as its name.
-    const found =
-      containers.find(({ id, hostname }) => hostname === key || (key.length >= 12 && id.startsWith(key))) ??
-      containers.find(({ name }) => name === key);
-    return found ? ok(inspectionOf(found)) : failure(404, `No such container: ${key}`);
+    const found = containerNamed(key, containers);
+    return found ? ok(inspectionOf(found)) : noSuchContainer(key);
   }
   if (resource !== 'networks' || view !== undefined) return REFUSAL;
   const networks = networksOf(containers);

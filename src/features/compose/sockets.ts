@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { keyOf, type KubeObject } from '../../api/object.js';
 import { ENDPOINTSLICES, NAMESPACES, SERVICES } from '../../api/resource.js';
 import { PROJECT_LABEL } from '../../api/skein/compose-labels.js';
@@ -11,11 +12,13 @@ import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Cancel } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
 import { Informer, type InformerDeps } from '../../client/informer.js';
+import { dispatch, type NodeCalls, type NodeHandlers, type ResultOf } from '../../client/node-calls/calls.js';
 import { sealedInformer, TenantWork, type SealedInformer } from '../../client/tenant-work.js';
 import type { Kubelet } from '../../node/kubelet/kubelet.js';
 import { newestSandbox } from '../../node/kubelet/pod-model.js';
 import type { Command } from '../../platform/host/command.js';
 import { containersFor, type Container } from './containers.js';
+import { Relay, type Read } from './relay.js';
 import { mountSocket, remountSocket } from './socket-mount.js';
 import { SocketServer } from './socket-server.js';
 
@@ -23,6 +26,10 @@ export interface SocketDeps extends InformerDeps {
   readonly command: Command;
   readonly find: Kubelet['findByUid'];
   readonly directoryOf: (uid: string) => string;
+  readonly nodeName: string;
+  readonly calls: NodeCalls;
+  /** This node's own, which it uses without a connection. */
+  readonly handlers: NodeHandlers;
 }
 
 const GATHER_MS = 50;
@@ -35,12 +42,22 @@ export class DockerSockets {
   private readonly namespaces: Informer<Namespace>;
   /** The servers by their directories. */
   private readonly servers = new Map<string, SocketServer>();
+  private readonly relay: Relay;
   /** Counts the changes of the cluster. */
   private version = 0;
   private cancelGather: Cancel | undefined;
   private cancelSweep: Cancel | undefined;
 
   constructor(private readonly deps: SocketDeps) {
+    const read: Read = (node, parameters, signal) =>
+      node === deps.nodeName
+        ? (dispatch(deps.handlers, 'containers.read', parameters, {
+            caller: {},
+            data: Readable.from([]),
+            signal,
+          }) as Promise<ResultOf<'containers.read'>>)
+        : deps.calls.call(node, 'containers.read', parameters, { signal });
+    this.relay = new Relay(read);
     const labelSelector = PROJECT_LABEL;
     this.services = sealedInformer(new Informer(deps, SERVICES, { labelSelector }));
     this.slices = sealedInformer(
@@ -93,7 +110,7 @@ export class DockerSockets {
     this.cancelSweep ??= this.deps.clock.interval(SWEEP_MS, () => this.sweep());
     const directory = join(this.deps.directoryOf(uid), container);
     const namespace = () => this.deps.find(uid)?.pod.metadata.namespace;
-    const served = new SocketServer(this.deps.clock, this.viewOf(uid, container), namespace);
+    const served = new SocketServer(this.deps.clock, this.viewOf(uid, container), namespace, this.relay);
     this.servers.get(directory)?.close();
     this.servers.set(directory, served);
     return { server: served.server, directory };
@@ -109,9 +126,10 @@ export class DockerSockets {
       const id = observed.containers.find(({ name, state }) => name === container && state !== 'exited')?.id;
       const key = [this.version, pod.metadata.resourceVersion, id, address].join();
       if (last?.key === key) return last.containers;
+      const self = this.services.get(pod.metadata.namespace, container);
       const { results } = new TenantWork(this.deps, 'docker-sockets').scan({ own: this.services.all() }, ({ own }) => [
         containersFor(
-          { pod, container, id, address },
+          { pod, container, id, address, service: self },
           {
             services: own,
             namespaceOf: (name) => this.namespaces.get('', name),

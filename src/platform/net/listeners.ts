@@ -16,7 +16,7 @@ import { turnsOf } from '../../base/turns.js';
 /** Each listener with its most connections. The fuzzer of listeners needs a target for every row. */
 export const LISTENERS = {
   dns: 256,
-  'docker-socket': 32,
+  'docker-socket': 128,
   kubelet: Infinity,
   'kubelet-read-only': 1_024,
   'proxy-health': 256,

@@ -19,6 +19,7 @@ import {
 } from '../../../security/authz/authorizer.js';
 import type { WorkerAuthorization } from '../../../security/authz/cluster-authorizer.js';
 import { homesOfSnapshot, VOLUME_LEASE_NAMESPACE, volumeOfLease, type Assignments } from './assignments.js';
+import { hasObserverOf } from './observed-services.js';
 import { WorkerScope, type ScopeSources } from './scope.js';
 
 const deny = (reason: string): AuthorizationDecision => ({ decision: 'deny', reason });
@@ -124,6 +125,8 @@ export class WorkerAuthorizer implements WorkerAuthorization {
       case `mounts.${TRANSFER_GROUP}`:
         // An NFS client can forge file handles, which the server resolves in the volume's whole file system.
         return allowIf(mountsNfs(this.clusterObject('nodes', node)) && scope().mounted.has(name));
+      case `containers.${TRANSFER_GROUP}`:
+        return allowIf(verb === 'get' && hasObserverOf(this.sources, node, name));
       case `archives.${TRANSFER_GROUP}`:
       case `announcements.${TRANSFER_GROUP}`:
         return ALLOW;

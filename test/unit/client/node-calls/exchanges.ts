@@ -201,6 +201,11 @@ export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
     request: framed('linked-images/pull', '{"namespace":"shop","reference":"web:1","pullSecrets":["é"]}'),
     ...answers('null'),
   },
+  'containers.read': {
+    parameters: { service: 'web.shop', topic: 'stats', pod: 'web-0', id: 'a1', name: 'shop-web-1', query: 'stream=0' },
+    request: { line: 'GET /skein/v1/containers/web.shop/stats?pod=web-0&id=a1&name=shop-web-1&query=stream%3D0' },
+    ...streams('{}\n'),
+  },
   'reboot.state': {
     parameters: {},
     request: { line: 'GET /skein/v1/reboot' },
