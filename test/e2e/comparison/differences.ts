@@ -91,8 +91,9 @@ export const DIFFERENCES: readonly Difference[] = [
   {
     title: 'variables and name resolution',
     facts:
-      / (env\.KUBERNETES_\w+: none -> .*|resolver\.search: .* -> network\.svc\.cluster\.local .*|resolver\.options: .* -> ndots:5.*)$/,
-    warning: /containers see KUBERNETES_\* variables, and the cluster's search domains with ndots:5/,
+      / (env\.KUBERNETES_\w+: none -> .*|resolver\.search: .* -> network\.svc\.cluster\.local .*|resolver\.options: .* -> ndots:5.*|app visit\.front\.sent-from-own-name: yes -> no)$/,
+    warning:
+      /containers see KUBERNETES_\* variables, and the cluster's search domains with ndots:5\n +a service's name has a stable address/,
   },
   {
     title: 'a port, asked on a machine without the pod',
@@ -108,7 +109,7 @@ export const DIFFERENCES: readonly Difference[] = [
   {
     title: 'keys without effect',
     facts:
-      /^tuning up \w+ (cgroup\.(pids\.max|cpu\.(cfs_quota_us|max))|Cpus_allowed_list|hostname|file\.\/(data\/memory|etc\/app\/inline|run\/secrets\/key)): /,
+      /^tuning up \w+ (cgroup\.(pids\.max|cpu\.(cfs_quota_us|max))|Cpus_allowed_list|hostname|file\.\/(data\/memory|etc\/app\/inline|run\/secrets\/key)): |^tuning up guest init: yes -> no$/,
     warning: /has no effect: Kubernetes has no such setting/,
   },
 ];

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 export const COMPARISON = fileURLToPath(new URL('.', import.meta.url));
 
 /** See `look_…` in the probe. */
-export type Topic = 'process' | 'privileges' | 'limits' | 'mounts' | 'files' | 'names';
+export type Topic = 'process' | 'privileges' | 'limits' | 'mounts' | 'files' | 'names' | 'neighbours';
 
 export interface Project {
   readonly name: string;
@@ -19,6 +19,8 @@ export interface Project {
   readonly exits?: Readonly<Record<string, readonly (0 | 3)[]>>;
   /** Ports that are asked on the machine, from outside and at localhost. */
   readonly ports?: readonly number[];
+  /** An empty directory of the project that belongs to 1000:1000. */
+  readonly owned?: string;
   /** It ends after the first `up`. */
   readonly isBrief?: true;
 }
@@ -44,6 +46,7 @@ export const PROJECTS: readonly Project[] = [
     exits: { front: [3], guest: [3] },
     ports: [8082, 8083, 8084, 8085, 8086, 8087, 8088],
   },
+  { name: 'neighbours', topics: ['neighbours', 'process', 'files'], owned: 'owned', isBrief: true },
   { name: 'tuning', topics: ['process', 'privileges', 'limits', 'mounts', 'files'], isBrief: true },
   { name: 'build', topics: ['process', 'files'] },
 ];

@@ -1,6 +1,6 @@
 /** Takes a project through `up`, a change, crashes, and `down` and `up`, and collects what can be observed after each. */
 import assert from 'node:assert/strict';
-import { mkdir, mkdtemp } from 'node:fs/promises';
+import { chown, mkdir, mkdtemp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { run } from '../harness/command.js';
@@ -111,6 +111,10 @@ export async function runScenario(
   const [directory, outside] = [join(root, project.name), join(root, 'outside')];
   await copyProject(project.name, directory);
   await mkdir(join(outside, 'bound'), { recursive: true });
+  if (project.owned) {
+    await mkdir(join(directory, project.owned));
+    await chown(join(directory, project.owned), 1000, 1000);
+  }
   const at = (revision: number) => ({
     name: project.name,
     directory,
