@@ -71,19 +71,9 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
     ...peerProblems([...warnings(), memberWarnings(replica, mesh)]),
   ]);
   const alerts = createAlerts({ ...base, replica, problems, fresh: () => reads.fresh(undefined), nodeName, clusterId });
-  const all = combineFeatures([
-    rotation,
-    workers,
-    registry,
-    createBuilds(servers.calls),
-    backups,
-    projects,
-    federation,
-    shutdown,
-    reboots,
-    alerts,
-    rebalancing,
-  ]);
+  const builds = createBuilds(servers.calls);
+  const upkeep = [shutdown, reboots, alerts, rebalancing];
+  const all = combineFeatures([rotation, workers, registry, builds, backups, projects, federation, ...upkeep]);
 
   return {
     ...all,

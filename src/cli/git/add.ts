@@ -1,6 +1,6 @@
 /**
- * `skein git add`. Only the runner reads the repository: it reports the host key and the projects that it finds, and this
- * command pins and admits them. Every step can be repeated.
+ * `skein git add`. Only the runner reads the repository: it reports the host key and the projects that it finds, and
+ * this command pins and admits them. Every step can be repeated.
  */
 import { identityToRecipient } from 'age-encryption';
 import { CONFIGMAPS, NAMESPACES, NODES, SECRETS } from '../../api/resource.js';
@@ -16,6 +16,7 @@ import {
 } from '../../api/skein/git-sources.js';
 import { printable } from '../../base/printable.js';
 import { sameJson } from '../../base/same-json.js';
+import { connect } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
 import { confirm } from '../service.js';
@@ -24,7 +25,7 @@ import { checkNamespace, deleteAll, grant, namespacesOf, revoke } from './namesp
 import { clusterRights, hasClusterRights, POD_SECURITY, runnerObjects } from './objects.js';
 import { parseAddress } from './repository/remote.js';
 import { isSameServer, keysOf, settingsOf, type AddFlags } from './settings.js';
-import type { GitSource, Keys } from './source.js';
+import { unlessMissing, type GitSource, type Keys } from './source.js';
 
 const KEY_WAIT_MS = 10 * 60_000;
 /** Servers ban clients that fail to sign in too often. */
@@ -97,6 +98,16 @@ async function reach(
   );
 }
 
+/** Pods that violate the new level would keep running, but nothing could replace them at a failover. */
+async function checkAdoption(namespace: string, flags: AddFlags, context: CliContext): Promise<void> {
+  const warnings: string[] = [];
+  const { client } = await connect(flags, context, { onWarning: (text) => warnings.push(printable(text)) });
+  const patch = { metadata: { labels: { [POD_SECURITY]: 'baseline' } } };
+  await client.patch(NAMESPACES, '', namespace, 'merge', patch, { dryRun: true }).catch(unlessMissing);
+  if (warnings.some((text) => text.startsWith('existing pods')))
+    throw new CliError(`${warnings.join('\n')}\nChange these services with skein up first, or add --privileged.`);
+}
+
 /** Gives the source the namespaces of the projects that it has found. Returns the request, if anything has changed. */
 async function admit(
   source: GitSource,
@@ -116,6 +127,8 @@ async function admit(
         printable(`${twin.directory} and ${directory} both have the project ${name}; set name in one of the files`),
       );
     await checkNamespace(source, objectName(name), settings, flags.adopt);
+    if (!settings.isPrivileged && flags.adopt?.includes(objectName(name)))
+      await checkAdoption(objectName(name), flags, context);
     if (earlier !== undefined && earlier !== name)
       await confirm(
         printable(`The project ${earlier} is now named ${name}, and will start without its data.`),

@@ -100,7 +100,9 @@ class Build {
       this.say({ error: errorText(signal.aborted ? signal.reason : error) });
       this.answer.end();
     } finally {
-      for (const end of [cancel, silence, this.received.resolve]) end();
+      cancel();
+      silence();
+      this.received.resolve();
       this.stop('it has ended');
     }
   }
@@ -141,7 +143,7 @@ class Build {
   /** The engine cancels a build when its connection closes. */
   private async steps(context: Readable): Promise<string> {
     const options = engineOptions(this.request, this.holder);
-    context.on('error', (error) => this.stop(errorText(error))).once('end', this.received.resolve);
+    context.on('error', (error) => this.stop(errorText(error))).once('end', () => this.received.resolve());
     const output = await this.engine.call(
       (docker, cancellable) => docker.buildImage(context, { ...options, ...cancellable }),
       {

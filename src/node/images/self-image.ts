@@ -1,4 +1,4 @@
-/** Makes the image `skein/self` from the running release: its Node.js, the libraries that this loads, and the bundle. */
+/** Makes the image `skein/self` from the running release: Node.js, its libraries and the bundle. */
 import { createHash } from 'node:crypto';
 import { createReadStream, existsSync } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';

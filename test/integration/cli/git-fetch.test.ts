@@ -69,6 +69,14 @@ describe('fetching from Git', function () {
     await assert.rejects(list({ ...remote('https'), ca: undefined }), /self-signed certificate/);
   });
 
+  it('refuses a small pack with a huge file', async () => {
+    await clone.push({ zeros: Buffer.alloc(65 * 2 ** 20) }, 'huge');
+    await assert.rejects(fetchCommit(remote('https'), 'huge', systemClock), {
+      reason: 'Refused',
+      message: /more than 64 MiB/,
+    });
+  });
+
   /** Fetches a commit that has the file below `depth` levels of directories, each with these names. */
   async function nested(file: string, names: readonly string[], depth: number) {
     let [mode, id] = ['100644 blob', await clone.git(['rev-parse', `${commit}:${file}`])];

@@ -1,6 +1,6 @@
 /**
- * Measures a pack before isomorphic-git reads it (gitformat-pack). That library unpacks every object in memory without a
- * limit, and a pack of one megabyte can hold a gigabyte.
+ * Measures a pack before isomorphic-git reads it (gitformat-pack). That library unpacks every object in memory without
+ * a limit, and a pack of one megabyte can hold a gigabyte.
  */
 import { inflateSync, type Zlib } from 'node:zlib';
 import { packets, refused, RepositoryError } from './remote.js';

@@ -53,7 +53,7 @@ export async function decryptSops(
     const isEncrypted = stored.startsWith('ENC[');
     const value = isEncrypted ? decryptValue(stored, key, `${name}:`) : stored;
     if (isEncrypted || coversAll) mac.update(value);
-    if (isEncrypted) secrets.push(value.replaceAll(/^["']|["']$/g, ''));
+    if (isEncrypted) secrets.push(value, `${name}=${value}`);
     lines.push(`${name}=${value.replaceAll('\n', '\\n')}\n`);
   }
   const expected = decryptValue(metadata.get('sops_mac') ?? '', key, metadata.get('sops_lastmodified') ?? '');

@@ -11,13 +11,19 @@ const MAX_SECRETS = 2_000;
 
 export const variablesIn = ({ variables = '{}' }: Keys) => JSON.parse(variables) as Record<string, string>;
 
+/** The value in a line of a dotenv file, without its quotes and comment. */
+function valueIn(line: string): string {
+  const written = line.slice(line.indexOf('=') + 1).trim();
+  return (/^["']/.test(written) ? written.split(written.charAt(0), 2)[1] : written.split(' #', 1)[0]?.trim()) ?? '';
+}
+
 export type Mask = (text: string) => string;
 
 export function maskOf(keys: Keys, decrypted: Iterable<string> = []): Mask {
   const values = [...Object.values(variablesIn(keys)), ...decrypted]
     .flatMap((value) => value.split('\n'))
     // A decrypted file may itself have variables.
-    .flatMap((line) => [line.trim(), line.slice(line.indexOf('=') + 1).trim()])
+    .flatMap((line) => [line.trim(), valueIn(line)])
     .filter((value) => value.length >= SHORTEST_SECRET);
   const secrets = [...new Set([keys.token ?? [], keys.statusToken ?? [], values].flat())]
     .slice(0, MAX_SECRETS)

@@ -123,7 +123,7 @@ describe('the Git runner', () => {
   it('keeps secrets and control characters out of a log of bounded size', () => {
     const log = new DeploymentLog(
       0,
-      maskOf({ token: 'abc', variables: '{"A":"long secret","B":"80"}' }, ['KEY=from a file\n']),
+      maskOf({ token: 'abc', variables: '{"A":"long secret","B":"80"}' }, ['KEY="from a file" # note\n']),
       () => undefined,
     );
     for (const part of ['abc 80 long se', 'cret from a file\x1b\n']) log.write(part);
