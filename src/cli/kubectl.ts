@@ -11,7 +11,8 @@ type Run = (args: readonly string[], context: CliContext) => Promise<number>;
 export async function runKubectl(args: readonly string[], context: CliContext, own: Run): Promise<number> {
   const folders = (context.env['PATH'] ?? '').split(delimiter).filter((folder) => folder !== '');
   const program = folders.map((folder) => join(folder, 'kubectl')).find((file) => existsSync(file));
-  if (program === undefined) return own(args, context);
+  const asksForHelp = args[0] === '--help' || args[0] === '-h';
+  if (program === undefined) return own(asksForHelp ? ['help', 'kubectl'] : args, context);
   const env = { ...context.env, ...kubeconfigOf(context) };
   const [code] = (await once(spawn(program, args, { stdio: 'inherit', env }), 'exit')) as [number | null];
   return code ?? 1;

@@ -169,6 +169,11 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
     },
   ],
   [OTHER_COMMANDS]: [
+    {
+      name: 'kubectl',
+      summary: 'Run kubectl, or the built-in command of the same name',
+      load: () => import('./commands/kubectl.js'),
+    },
     { name: 'completion', summary: 'Print a shell completion script', load: () => import('./commands/completion.js') },
     {
       name: 'version',

@@ -91,6 +91,7 @@ Develop and test:
   chaos           Inject faults into peers and report how the cluster responds
 
 Other commands:
+  kubectl         Run kubectl, or the built-in command of the same name
   completion      Print a shell completion script
   version         Print the versions of client and server
   help [command]  Show help for a command
