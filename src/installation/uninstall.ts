@@ -15,6 +15,7 @@ import { removeDataDirectory } from './data-directory.js';
 import { UNIT_NAME } from './layout.js';
 import { readOriginalState, readFootprint } from './observe.js';
 import { planNetworkRemoval, planServiceRemoval, PROGRAM_REMOVAL } from './footprint.js';
+import { stopAgentsOf } from './running-agent.js';
 import { nodeOf } from '../security/ca/has-identity.js';
 import { Ganesha } from '../node/volumes/nfs/ganesha.js';
 import { exportedVolumes, exportsDirectory } from '../node/volumes/replicated/volume-users.js';
@@ -62,6 +63,8 @@ export async function removeAgent(deps: RemovalDeps, removal: Removal): Promise<
   await command
     .run('systemctl', ['disable', '--now', '--quiet', UNIT_NAME], { timeoutMs: STEP_TIMEOUT_MS })
     .catch(() => undefined);
+  const running = await stopAgentsOf(clock, dataDir);
+  if (running.length > 0) return [`the agent does not stop (process ${running.join(', ')})`];
   await removeHaproxy(deps, haproxyDirectories(dataDir)).catch((error: Error) => void failures.push(error.message));
   say('removing its containers');
   try {

@@ -18,6 +18,7 @@ import { systemCommand } from '../../platform/host/command.js';
 import { SystemdNotifier } from '../../platform/host/systemd-notifier.js';
 import { takeOverGuard } from '../../platform/host/writer-guard.js';
 import { CONFIG } from '../../installation/layout.js';
+import { markRunningWorker } from '../../installation/running-agent.js';
 import { listenForStop } from '../../features/shutdown/signals.js';
 import { takeRole } from '../../features/workers/role.js';
 
@@ -133,6 +134,7 @@ async function runUntilStopped(
     restartFrugal();
     saveMemory();
   }
+  if (isWorker) markRunningWorker(config.dataDir, warn);
   setMemoryBudget(usableMemoryBytes());
   keepAllocatorToItself();
   // A full agent does this in its own thread.
