@@ -212,7 +212,7 @@ function roleFactories(
           enabled: settings.loadBalancer,
           yieldsToCloud: settings.cloudLoadBalancers !== false,
           reservedPorts: machinePorts(settings),
-          ingressPorts: settings.ingress ? [settings.ingressHttpPort, settings.ingressHttpsPort] : [],
+          ingressPorts: [settings.ingressHttpPort, settings.ingressHttpsPort],
         },
       });
       const recorder = createEventRecorder(environment, { component: 'node-ipam' });

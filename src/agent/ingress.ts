@@ -12,9 +12,8 @@ import type { EndpointHosts } from '../node/proxy/host-endpoints.js';
 import type { AgentConfig } from './config.js';
 import { runsPods, machinePorts, type MachinePorts } from './config-values.js';
 import type { NodeDeps } from '../node/kubelet/node-kubelet.js';
-import { isReady } from '../api/readiness.js';
 import { defaultCertificate } from '../node/ingress/default-certificate.js';
-import { servesIngresses } from '../api/workers/nodes.js';
+import { firstIngressNode } from '../api/skein/ingress-peers.js';
 
 export interface IngressSettings {
   readonly config: Pick<
@@ -53,13 +52,7 @@ export async function createIngress(deps: NodeDeps, settings: IngressSettings): 
       hosts,
       isFree: isFreePort,
       event: (object, reason, message) => events.event(object, 'Warning', reason, message),
-      recordsEvents: () => {
-        const names = nodes
-          .list()
-          .filter((node) => isReady(node) && servesIngresses(node))
-          .map(({ metadata }) => metadata.name);
-        return (names.toSorted()[0] ?? nodeName) === nodeName;
-      },
+      recordsEvents: () => (firstIngressNode(nodes.list()) ?? nodeName) === nodeName,
     },
     {
       nodeName,

@@ -96,7 +96,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
         return network?.address6;
       },
       kubeletPort: config.kubeletPort,
-      node: nodeOptionsOf(config, address),
+      node: nodeOptionsOf(config, address, settings.isWorker ? undefined : config),
       capacity: capacityOptionsOf(config, settings.isWorker),
       root: config.dataDir,
       tmpfs: process.getuid?.() === 0,

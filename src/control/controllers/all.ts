@@ -35,6 +35,7 @@ import type { AcmeOptions } from './gateway/acme/orders.js';
 import { gatewayDefinitionsController } from './gateway/definitions/controller.js';
 import { gatewayStatusController, type GatewayOptions } from './gateway/gateway-status.js';
 import { ingressStatusController } from './gateway/ingress-status.js';
+import { whileServedElsewhere } from './gateway/served-elsewhere.js';
 import { flowControlController } from './flowcontrol/controller.js';
 import { garbageCollector } from './garbagecollector/controller.js';
 import { cascadingClient, pruningClient, salvageGuard } from './guarded-client.js';
@@ -111,7 +112,7 @@ export interface ControllersOptions
   readonly kubeletNodes?: KubeletNodesOptions;
   /** Where metrics come from; without it nothing is scaled. */
   readonly podAutoscaler?: PodAutoscalerOptions;
-  /** Ingresses are served by the nodes; false by default. */
+  /** Whether this peer serves Ingresses; false by default. */
   readonly ingress?: boolean;
   /** Gateway API is served by the nodes too; without it its definitions are left to others. */
   readonly gateways?: GatewayOptions;
@@ -158,6 +159,12 @@ function builtIn(options: ControllersOptions): readonly ResourceRef[] {
   return options.deletableResources().filter((resource) => !custom.has(groupResourceOf(resource)));
 }
 
+const routingControllers = (deps: SharedDeps, { gateways, acme }: ControllersOptions): Service[] => [
+  ingressStatusController(deps),
+  ...(gateways ? [gatewayDefinitionsController(deps), gatewayStatusController(deps, gateways)] : []),
+  ...(acme ? [acmeController(deps, acme)] : []),
+];
+
 type Guard = typeof pruningClient;
 
 function assemble(environment: ControllerEnvironment, options: ControllersOptions): ServiceGroup {
@@ -175,6 +182,7 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
     guarded(environment.client.actingAs?.(controllerIdentity(account)) ?? environment.client, guard);
   // What kube-apiserver does itself, and what only skein has, is done as `system:skein`.
   const deps = guarded(environment.client, pruningClient);
+  const balancing = options.loadBalancer && { ...options.loadBalancer, servesIngresses: options.ingress === true };
   const liveness = new LeaseLiveness(deps, options.nodeLiveness);
   const controllers: Service[] = [
     lastEvents(deps),
@@ -212,12 +220,10 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
     endpointsController(as('endpoint-controller'), options.endpoints),
     endpointSliceController(as('endpointslice-controller'), options.endpointSlice),
     endpointsMirroringController(as('endpointslicemirroring-controller')),
-    ...(options.ingress ? [ingressStatusController(deps)] : []),
-    ...(options.ingress && options.gateways
-      ? [gatewayDefinitionsController(deps), gatewayStatusController(deps, options.gateways)]
-      : []),
-    ...(options.ingress && options.acme ? [acmeController(deps, options.acme)] : []),
-    ...(options.loadBalancer ? [loadBalancerController(as('service-controller'), options.loadBalancer)] : []),
+    ...(options.ingress
+      ? routingControllers(deps, options)
+      : [whileServedElsewhere(deps, (own) => routingControllers(own, options))]),
+    ...(balancing ? [loadBalancerController(as('service-controller'), balancing)] : []),
     namespaceController(as('namespace-controller', collectingClient), {
       resources: () => options.deletableResources().filter(({ namespaced }) => namespaced),
       ...(options.emptyRemote ? { emptyRemote: options.emptyRemote } : {}),

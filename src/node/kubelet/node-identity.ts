@@ -14,6 +14,7 @@ export interface NodeIdentityOptions {
   /** IPv4 first. */
   readonly addresses: readonly string[];
   readonly labels?: Readonly<Record<string, string>>;
+  readonly annotations?: Readonly<Record<string, string>>;
   /** Taints that are applied only at the first registration. */
   readonly taints?: readonly Taint[];
   readonly providerId?: string | undefined;
@@ -35,9 +36,14 @@ function labelsOf({ nodeName, labels }: NodeIdentityOptions, architecture: strin
   };
 }
 
-function annotationsOf({ addresses, providedAddress }: NodeIdentityOptions): Record<string, string> {
-  if (providedAddress === undefined) return {};
-  return { [CLOUD_PROVIDER]: 'external', [INTERNAL_IPS]: addresses.join(), [PROVIDED_NODE_IP]: providedAddress };
+function annotationsOf({ annotations, addresses, providedAddress }: NodeIdentityOptions): Record<string, string> {
+  if (providedAddress === undefined) return { ...annotations };
+  return {
+    ...annotations,
+    [CLOUD_PROVIDER]: 'external',
+    [INTERNAL_IPS]: addresses.join(),
+    [PROVIDED_NODE_IP]: providedAddress,
+  };
 }
 
 export function newNode(options: NodeIdentityOptions, architecture: string): Node {
@@ -58,9 +64,11 @@ const missingFrom = (present: Readonly<Record<string, string>> | undefined, want
 export function identityPatch(present: Node, options: NodeIdentityOptions, architecture: string): object | undefined {
   const labels = missingFrom(present.metadata.labels, labelsOf(options, architecture));
   const leavesProvider = options.providedAddress === undefined && asksForProvider(present);
-  const annotations = leavesProvider
-    ? [CLOUD_PROVIDER, INTERNAL_IPS, PROVIDED_NODE_IP].map((key) => [key, null] as const)
-    : missingFrom(present.metadata.annotations, annotationsOf(options));
+  const removed = leavesProvider ? [CLOUD_PROVIDER, INTERNAL_IPS, PROVIDED_NODE_IP] : [];
+  const annotations = [
+    ...removed.map((key) => [key, null] as const),
+    ...missingFrom(present.metadata.annotations, annotationsOf(options)),
+  ];
   const { providerID = '' } = present.spec ?? {};
   const isSettable = providerID === '' || providerID.startsWith(OWN_PROVIDER);
   const setsId = options.providerId !== undefined && options.providerId !== providerID && isSettable;

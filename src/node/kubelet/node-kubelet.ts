@@ -62,7 +62,7 @@ export interface NodeKubeletSettings {
   /** The IPv6 address, in a cluster with IPv6. */
   readonly address6?: string | undefined;
   readonly kubeletPort: number;
-  readonly node?: Pick<NodeIdentityOptions, 'labels' | 'taints' | 'providerId' | 'providedAddress'>;
+  readonly node?: Pick<NodeIdentityOptions, 'labels' | 'annotations' | 'taints' | 'providerId' | 'providedAddress'>;
   readonly capacity?: NodeCapacityOptions;
   /** The node's data directory. */
   readonly root: string;

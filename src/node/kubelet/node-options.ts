@@ -1,4 +1,5 @@
 /** Reads the settings that describe this machine's Node. */
+import { SERVES_INGRESSES } from '../../api/skein/ingress-peers.js';
 import type { Taint } from '../../api/types/core-v1.js';
 
 export const EFFECTS = ['NoSchedule', 'PreferNoSchedule', 'NoExecute'] as const;
@@ -26,7 +27,13 @@ export interface NodeObjectSettings {
   readonly cloudProvider: 'none' | 'external';
 }
 
-export const nodeOptionsOf = (config: NodeObjectSettings, address: { readonly own: string }) => ({
+/** @param peer is absent on a worker. */
+export const nodeOptionsOf = (
+  config: NodeObjectSettings,
+  address: { readonly own: string },
+  peer?: { readonly ingress: boolean },
+) => ({
+  ...(peer && { annotations: { [SERVES_INGRESSES]: String(peer.ingress) } }),
   labels: Object.fromEntries((config.nodeLabels ?? []).map(parseLabel)),
   taints: (config.nodeTaints ?? []).flatMap((text) => parseTaint(text) ?? []),
   providerId: config.providerId,

@@ -18,6 +18,7 @@ import { keyOf, type KubeObject, type Stored } from '../../../api/object.js';
 import { CONFIGMAPS, ENDPOINTSLICES, INGRESSCLASSES, INGRESSES, NODES, SERVICES } from '../../../api/resource.js';
 import type { ConfigMap, Service } from '../../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';
+import { ingressSettingOf } from '../../../api/skein/ingress-peers.js';
 import { Controller } from '../../../client/controller.js';
 import type { Informer } from '../../../client/informer.js';
 import type { SharedDeps } from '../deps.js';
@@ -39,6 +40,8 @@ export interface LoadBalancerOptions {
   readonly reservedPorts: ReadonlySet<number>;
   /** Where Ingresses are served when there are any. */
   readonly ingressPorts?: readonly number[];
+  /** False if this peer serves no Ingresses. Their ports are then reserved only while another peer does. */
+  readonly servesIngresses?: boolean;
 }
 
 const KEY = 'addresses';
@@ -66,6 +69,7 @@ export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOp
   const ours = new Set<string>();
   const wake = () => controller.queue.addAfter(KEY, GATHER_MS);
   const { putMap, putStatus, say, forget } = assignmentWriter(deps, wake);
+  const areIngressesServed = () => options.servesIngresses !== false || nodes.list().some(ingressSettingOf);
   const hasPools = () => maps.get(POOLS_NAMESPACE, POOLS_NAME) !== undefined;
   const wakeIfAny = () => (ours.size > 0 || (http.gateways.list().length > 0 && hasPools()) ? wake() : undefined);
   const changed = (service: Stored<Service>, gone: boolean) => {
@@ -123,7 +127,7 @@ export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOp
       ]),
       pools,
       reservedPorts: options.reservedPorts,
-      httpPorts: httpPorts(objects, options.ingressPorts ?? []),
+      httpPorts: httpPorts(objects, areIngressesServed() ? (options.ingressPorts ?? []) : []),
       holders: readHolders(holderMap),
     });
     // The address holders are written first, and only then are the addresses published.

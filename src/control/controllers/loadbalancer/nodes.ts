@@ -6,6 +6,7 @@ import type { IpNetwork } from '../../../base/ip-address.js';
 import { isReady } from '../../../api/readiness.js';
 import { EXCLUDED_FROM_BALANCERS, internalIps, NOT_IN_CLOUD } from '../../../api/cloud-nodes.js';
 import { servesIngresses } from '../../../api/workers/nodes.js';
+import { ingressSettingOf } from '../../../api/skein/ingress-peers.js';
 import { isUpstreamKubelet } from '../../../api/skein/node-kinds.js';
 
 export interface NodeState {
@@ -17,7 +18,7 @@ export interface NodeState {
    * Ready, not excluded from load balancers, and run by an agent: only agents announce addresses and serve Ingresses.
    */
   readonly usable: boolean;
-  /** Set for a worker that is not configured to serve Ingresses and Gateways. */
+  /** Set for a node that is not configured to serve Ingresses and Gateways. */
   readonly withoutIngresses?: true;
   readonly zone?: string;
   /** Set only in a cluster that spans several LANs. `created` is the Node's creation time. */
@@ -39,7 +40,7 @@ export function stateOf(node: Stored<Node>): NodeState {
     address,
     addresses,
     usable: ready && address !== '' && !excluded,
-    ...(servesIngresses(node) ? {} : { withoutIngresses: true }),
+    ...(servesIngresses(node) && ingressSettingOf(node) !== false ? {} : { withoutIngresses: true }),
     ...(zone === undefined ? {} : { zone }),
     ...(link === undefined
       ? {}

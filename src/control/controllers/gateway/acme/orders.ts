@@ -99,7 +99,7 @@ async function publish(deps: SharedDeps, options: AcmeOptions, answers: Readonly
     .of(NODES)
     .list()
     .map(stateOf)
-    .filter(({ usable }) => usable)
+    .filter(({ usable, withoutIngresses }) => usable && !withoutIngresses)
     .map(({ address }) => address);
   const until = clock.monotonicMs() + PUBLISH_MS;
   await Promise.all(
