@@ -1,4 +1,4 @@
-/** A worker reads the logs and statistics of a Compose service only for a container of its own that may observe that. */
+/** A worker reads the logs and statistics of a service only for a container of its own that observes it. */
 import { hasDockerSocket, mayObserve } from '../../../api/skein/compose-networks.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { ScopeSources } from './scope.js';
