@@ -21,6 +21,8 @@ export const BACKUP_ANNOTATION = {
   accepted: `${BACKUP_GROUP}/accepted`,
   /** `true` on a restore. It is no field, because clusters keep the definition that they first got. */
   replace: `${BACKUP_GROUP}/replace`,
+  /** On a workload of a restored cluster, until its paths are filled. */
+  held: `${BACKUP_GROUP}/held`,
   /** On a claim. */
   skip: `${BACKUP_GROUP}/skip`,
   /** On a pod. */

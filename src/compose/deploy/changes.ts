@@ -1,6 +1,7 @@
 /** What `up` would change, according to a server-side dry run of every object. */
 import { isRecord } from '../../base/is-record.js';
 import { sameJson } from '../../base/same-json.js';
+import { BACKUP_ANNOTATION } from '../../api/backups/resources.js';
 import { FILE_PART } from '../../api/skein/docker-annotations.js';
 import type { KubeObject, Stored } from '../../api/object.js';
 import type { ConfigMap, Container, PersistentVolumeClaim, PodTemplateSpec } from '../../api/types/core-v1.js';
@@ -17,7 +18,7 @@ import { fieldLine, type ShownField } from '../../base/field-changes.js';
 import { printable } from '../../base/printable.js';
 import { refuseUnfinished } from './import-marks.js';
 import { isClaim, isRestored, type ProjectClient } from './project-client.js';
-import { DeployError } from './environment.js';
+import { DeployError, refuse } from './environment.js';
 
 const MAX_FIELDS = 12;
 
@@ -97,6 +98,16 @@ export function isOutdatedClaim(wanted: KubeObject, live: KubeObject): boolean {
   return isClaim(wanted) && isClaim(live) && isBlank(live) && !sameJson(essence(wanted), essence(live));
 }
 
+/** To apply such a workload would start it on an empty directory. */
+function heldText(object: Stored): string[] {
+  const { held } = BACKUP_ANNOTATION;
+  if (object.metadata.annotations?.[held] === undefined) return [];
+  const command = `kubectl -n ${object.metadata.namespace} annotate ${identityOf(object)} ${held}-`;
+  return [
+    `${serviceOf(object)} waits for its files from a backup; see skein status. If that restore was deleted, run ${command}`,
+  ];
+}
+
 interface Scope {
   /** The services whose objects stay although the translation lacks them. */
   readonly disabled: ReadonlySet<string>;
@@ -114,6 +125,7 @@ export async function planChanges(
 ): Promise<Changes> {
   // To apply a claim would remove the mark of its import.
   refuseUnfinished(existing.filter(isClaim));
+  refuse(existing.flatMap(heldText));
   const left = new Map(existing.map((object) => [identityOf(object), object]));
   const changed = new Map<string, Change>();
   for (const object of [...objectsOf(translation), ...extra]) {

@@ -352,6 +352,19 @@ describe('the plan of a Compose command', function () {
     );
   });
 
+  it('does not start a service that waits for its files from a backup', async () => {
+    write({ web: { image: 'web' } });
+    await must('up');
+    const mark = (value: string | null) =>
+      cluster.client.patch(kinds.DEPLOYMENTS, namespace, 'web', 'merge', {
+        metadata: { annotations: { 'backup.skein.dev/held': value } },
+      });
+    await mark('true');
+    assert.match((await cli('up')).err, /web waits for its files from a backup.*\nNothing was changed/);
+    await mark(null);
+    await must('up');
+  });
+
   it('does not go back to a first version that never ran', async () => {
     write({ web: { image: 'slow' } });
     assert.match((await cli('up --timeout 1m')).err, /The project is left as it is/);

@@ -26,7 +26,7 @@ describe('the workloads of a restored cluster', () => {
     assert.deepEqual(restored(workloads, 'statefulsets', { volumes, ...tiedTo('c') }), [2, 'c']);
     assert.deepEqual(
       workloads.held.map(({ paths, start }) => [paths, start]),
-      [[['path-a'], '{"spec":{"replicas":2}}']],
+      [[['path-a'], '{"spec":{"replicas":2},"metadata":{"annotations":{"backup.skein.dev/held":null}}}']],
     );
     assert.deepEqual(workloads.warnings, []);
   });
@@ -38,6 +38,14 @@ describe('the workloads of a restored cluster', () => {
     assert.deepEqual(restored(workloads, 'replicasets', { volumes }, { ownerReferences }), [0, 'a']);
     assert.equal(workloads.held.map(({ resource }) => resource).join(), 'deployments');
     assert.deepEqual(workloads.warnings, ['Set shop/db gets a node selector for a, where its files are restored']);
+  });
+
+  it('wait for the outermost path, whichever namespace has saved it', () => {
+    const outer = { ...saved('a'), namespace: 'files', path: '/srv', claim: 'outer' };
+    const workloads = new HeldWorkloads([saved('a'), outer], new Map());
+    assert.deepEqual(restored(workloads, 'statefulsets', { volumes }), [0, 'a']);
+    assert.deepEqual(restored(workloads, 'statefulsets', { volumes }, { namespace: 'reader' }), [0]);
+    assert.deepEqual([workloads.paths, workloads.held.flatMap(({ paths }) => paths)], [[outer], ['outer', 'outer']]);
   });
 
   it('cannot have the same path of two machines on one', () => {
