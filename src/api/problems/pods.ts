@@ -73,7 +73,7 @@ function stranded({ spec, status }: Pod): Diagnosis | undefined {
   return {
     summary: 'stays on a lost node',
     cause: `It may still run on ${node}, or nothing could take its place.`,
-    remedy: `Bring the machine back. If it is certainly off, this deletes its pods: \`kubectl taint node ${node} node.kubernetes.io/out-of-service:NoExecute\`.`,
+    remedy: `Bring the machine back. If it is certainly off, this deletes its pods: \`kubectl taint node ${node} node.kubernetes.io/out-of-service:NoExecute\`. Remove the taint when it is back.`,
     message: mark.message,
     sinceMs: timeOf(mark.lastTransitionTime),
     severity: 'critical',
@@ -96,7 +96,7 @@ function overdue({ metadata, spec }: Pod, nowMs: number): Diagnosis | undefined 
         }
       : {
           cause: `Node ${spec?.nodeName ?? ''} has not confirmed that its containers have stopped.`,
-          remedy: 'Bring the machine back. If it is certainly off: `kubectl delete pod --force`.',
+          remedy: `Bring the machine back. If it is certainly off: \`kubectl -n ${metadata.namespace} delete pod ${metadata.name} --force\`.`,
         }),
   };
 }

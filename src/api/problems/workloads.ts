@@ -72,7 +72,9 @@ export function workloadProblems(world: World): Problem[] {
   function check(namespace: string): Problem[] {
     const seen: Seen = {
       // A failed pod stays after its controller has replaced it. A Job that gives up has a problem of its own.
-      pods: pods(namespace).filter((pod) => pod.status?.phase !== 'Failed' || controllerOf(pod) === undefined),
+      pods: pods(namespace).filter(
+        (pod) => pod.status?.phase !== 'Failed' || !controllerOf(pod) || pod.metadata.deletionTimestamp,
+      ),
       deployments: deployments(namespace),
       jobs: jobs(namespace),
       services: services(namespace),
