@@ -4,13 +4,13 @@
  */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { basename, dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { useCluster, type Cluster } from '../e2e/harness/cluster.js';
 import { must, run } from '../e2e/harness/command.js';
 import { useProject } from '../e2e/harness/compose.js';
-import { copyImages } from '../e2e/harness/containerd.js';
 import { ROOT } from '../e2e/harness/lab.js';
 import { eventually } from '../support/eventually.js';
+import { load, loadTraefik } from './compose-images.js';
 
 const SITES = ['blog', 'wiki', 'panel'];
 const PASSWORD = ['-u', 'ann:secret'];
@@ -112,25 +112,6 @@ services:
 networks: {default: {${network}}}
 `,
 });
-
-/** Runs a command that loads an image, for each host that lacks it. */
-const load = ({ lab }: Cluster, hosts: readonly number[], image: string, program: string, args: string[]) =>
-  Promise.all(
-    hosts.map(async (host) => {
-      if (await lab.docker(host, 'images', '-q', image)) return;
-      await must(program, args, { env: { DOCKER_HOST: lab.dockerHost(host) }, timeoutMs: 300_000 });
-    }),
-  );
-
-async function loadTraefik(cluster: Cluster, hosts: readonly number[]): Promise<void> {
-  const program = process.env['TRAEFIK'] ?? assert.fail('set TRAEFIK to the path of the program');
-  // The program needs no library, but the dynamic loader.
-  const script =
-    'tar -C "$0" -ch "$1" /lib*/ld-linux*.so.* | docker import --change "ENTRYPOINT [\\"/$1\\"]" - traefik:skein';
-  const args = ['-c', script, dirname(program), basename(program)];
-  await load(cluster, hosts, 'traefik:skein', 'sh', args);
-  await copyImages(cluster.lab, hosts, ['traefik:skein']);
-}
 
 function useServer(cluster: Cluster, address: () => string) {
   const project = useProject(cluster);
