@@ -181,9 +181,20 @@ export class ContainerdImages {
       await this.client.call(METHODS.createImage, { image });
     } catch (error) {
       if (!alreadyExists(error)) throw error;
+      await this.keepNameless(name, target);
       await this.client.call(METHODS.updateImage, { image });
     }
     this.forget();
+  }
+
+  /** As in Docker, an image whose last name moves on stays known by its id. A sleeping pod wakes with it. */
+  private async keepNameless(name: string, next: Descriptor): Promise<void> {
+    const records = await this.read();
+    const old = records.find((one) => one.name === name)?.target;
+    if (!old || old.digest === next.digest) return;
+    if (records.some((one) => one.name !== name && one.target.digest === old.digest)) return;
+    const id = (await this.wholeOf(old))?.manifest.config.digest;
+    if (id !== undefined && id !== name) await this.record(id, old);
   }
 
   private async leased<T>(work: (lease: string) => Promise<T>): Promise<T> {
