@@ -66,6 +66,8 @@ const ROWS: Record<string, Record<string, string>> = {
     'An env file': 'node/kubelet/env-files MAX_FILE_BYTES',
     '`tailLines`': 'node/logs/logs-server MAX_TAIL',
     'Streams of a SPDY': 'node/kubelet/streaming/spdy/session MAX_STREAMS',
+    'Held packets': 'api/skein/sleep MAX_HELD_PACKETS',
+    'Time for a wake': 'api/skein/sleep WAKE_TIMEOUT_MS',
     'Forwarded connections': 'node/runtime/port-forward MAX_RELAYS.ofPod MAX_RELAYS.ofNode',
     'Wait until a machine': 'features/reboots/round LIMITS_MS.waiting',
     'A drain': 'features/reboots/round LIMITS_MS.draining',

@@ -53,6 +53,8 @@ export class PodSleep {
     const state = this.deps.stateOf(uid);
     if (!state) return;
     const runs = podContainers(state.pod).flatMap(({ spec }) => instancesOf(state.observed, spec.name).slice(0, 1));
+    // A start that timed out, and then succeeded, has left its failure behind.
+    state.failures.clear();
     state.sleep = { phase: 'asleep', runs: runs.map(lastRun), ports, isUnsaved: true };
     this.deps.again(uid);
   }

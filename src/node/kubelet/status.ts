@@ -138,7 +138,7 @@ function containerStatus(input: StatusInput, { spec, kind }: PodContainer, initi
   const state = stateOf(input, { spec, kind }, newest, before, initialized);
   const last = state.waiting && newest?.state === 'exited' ? newest : older.find(({ state: of }) => of === 'exited');
   const running = state.running !== undefined && newest !== undefined;
-  const started = running && probes.started(newest.id);
+  const started = running && (probes.started(newest.id) || (kind === 'sidecar' && input.isDormant === true));
   const ready =
     kind === 'init'
       ? newest?.state === 'exited' && newest.exitCode === 0 && state.terminated !== undefined
@@ -169,7 +169,8 @@ function stateOf(
   if (newest?.state === 'running') return { running: { startedAt: rfc3339(newest.startedAtMs) } };
   const over = finished || pod.metadata.deletionTimestamp !== undefined || input.verdict !== undefined;
   if (newest?.state === 'exited' && (over || hasFinished(newest) || !restartsAfter(pod, { spec, kind }, newest))) {
-    return { terminated: terminated(input, newest) };
+    // A pod that ends in its sleep is not sleeping any more.
+    return { terminated: terminated(input, newest.reason === SLEEPING ? { ...newest, reason: '' } : newest) };
   }
   const beginning = waiting((pod.spec?.initContainers ?? []).length > 0 ? 'PodInitializing' : 'ContainerCreating');
   if (over && !newest) return lost(before, finished && initialized && kind === 'app') ?? beginning;

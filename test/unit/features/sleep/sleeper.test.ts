@@ -274,6 +274,34 @@ describe('sleep', () => {
     assert.equal(kernel.rules?.queue, undefined);
   });
 
+  it('does not show a pod as sleeping that was evicted in its sleep', async () => {
+    await create();
+    await idle();
+    kubelet.evict(pod(), { reason: 'Evicted', message: 'the disk is full' });
+    await clock.advance(5_000);
+    assert.deepEqual(
+      [pod().status?.phase, web()?.state?.terminated?.reason, kernel.rules],
+      ['Failed', 'Error', undefined],
+    );
+  });
+
+  it('forgets the failure of a start that has succeeded after all', async () => {
+    const start = runtime.startContainer.bind(runtime);
+    runtime.startContainer = (id) => start(id).then(() => Promise.reject(new Error('no answer in time')));
+    await create();
+    await idle();
+  });
+
+  it('counts a sidecar as ready while it stops', async () => {
+    program = { stopAfterMs: 25_000 };
+    await create({ initContainers: [{ ...WEB, name: 'side', restartPolicy: 'Always' }] });
+    for (let seconds = 0; seconds < 120; seconds++) {
+      await clock.advance(1_000);
+      assert.equal(summarizePod(pod(), clock.nowMs()).ready, '2/2');
+    }
+    assert.ok(isSleeping(pod().status?.initContainerStatuses?.[0]));
+  });
+
   it('removes a sleeping pod with its rules', async () => {
     await create();
     await idle();
