@@ -8,7 +8,7 @@ import {
   type PeerRegistry,
   type MajorityStanding,
 } from '../store/replication/peer-registry.js';
-import { REVOKED_PEERS, revokedPeer, revokedPeerKey, type RevokedPeer } from '../store/replication/revoked-peer.js';
+import { revokedPeer, revokedPeerKey } from '../store/replication/revoked-peer.js';
 import { majorityState, withoutMajority } from './majority-state.js';
 
 /** Asks the sequencer to strike a peer off the register. */
@@ -21,8 +21,6 @@ export interface PeerRemoval {
   };
 }
 
-/** The lifetime of the CA that signed for the peer, because the peer can renew its credentials by itself. */
-const REVOKED_MS = 10 * 365 * 24 * 3_600_000;
 const PEERS = { group: 'skein.dev', resource: 'peers' };
 
 /** Part of the write path: never throws for what a user may have done wrong. */
@@ -57,21 +55,11 @@ export function removePeer(
     }
     const peers = registry.peers.filter((one) => one !== peer);
     transaction.put(REGISTRY_OBJECT, { ...registry, peers, epoch: standing.epoch } as PeerRegistry);
-    revoke(transaction, peer.id, peer.name);
+    transaction.put(revokedPeerKey(peer.id), revokedPeer(peer.id, peer.name, rfc3339(transaction.nowMs)));
     const body = { removed: peer, registered: peers.length };
     return { code: 200, body, warnings: [], ...(state.held ? { majority: true } : {}) };
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     return { code: error.code, body: error.toStatus(), warnings: [] };
   }
-}
-
-/** Also discards expired entries, so that the list is bounded by the removals within the lifetime of a CA. */
-function revoke(transaction: WriteTransaction, id: string, node: string): void {
-  const { nowMs } = transaction;
-  for (const old of transaction.list(REVOKED_PEERS.group, REVOKED_PEERS.resource) as readonly RevokedPeer[]) {
-    if (Date.parse(old.expires) < nowMs) transaction.delete(revokedPeerKey(old.metadata.name ?? ''));
-  }
-  const times = { revoked: rfc3339(nowMs), expires: rfc3339(nowMs + REVOKED_MS) };
-  transaction.put(revokedPeerKey(id), revokedPeer(id, node, times));
 }

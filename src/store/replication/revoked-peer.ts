@@ -1,7 +1,7 @@
 /**
  * Peers that were removed from the cluster and may not come back under their identity: one record each, below no API
  * kind, written by the sequencer when it strikes the peer off the register and never changed. So a merge of two parts
- * has those of both. A record may go when the cluster's CA has expired: what it signed proves nothing then.
+ * has those of both. A record is never deleted, because the CA is renewed and membership records do not expire.
  */
 import type { KubeObject } from '../../api/object.js';
 import type { GroupResource } from '../../api/resource.js';
@@ -12,6 +12,7 @@ export interface RevokedPeer extends KubeObject {
   readonly node: string;
   /** RFC 3339. */
   readonly revoked: string;
+  /** Earlier releases delete the record after this time. */
   readonly expires: string;
 }
 
@@ -28,14 +29,11 @@ const KEY_PREFIX = keyString(revokedPeerKey(''));
 export const isRevoked = (state: { get(key: string): KubeObject | undefined }, id: string): boolean =>
   state.get(KEY_PREFIX + id) !== undefined;
 
-export const revokedPeer = (
-  id: string,
-  node: string,
-  times: Pick<RevokedPeer, 'revoked' | 'expires'>,
-): RevokedPeer => ({
+export const revokedPeer = (id: string, node: string, revoked: string): RevokedPeer => ({
   apiVersion: 'internal.skein.dev/v1',
   kind: 'RevokedPeer',
   metadata: { name: id, uid: id },
   node,
-  ...times,
+  revoked,
+  expires: '9999-12-31T23:59:59Z',
 });

@@ -8,7 +8,7 @@ import { KindRegistry } from '../../../src/api/schema/registry.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { keyString, type ObjectKey, type WriteExecutor } from '../../../src/store/object-store.js';
 import { foundedRegistry, REGISTRY_OBJECT, type PeerRegistry } from '../../../src/store/replication/peer-registry.js';
-import { REVOKED_PEERS } from '../../../src/store/replication/revoked-peer.js';
+import { REVOKED_PEERS, revokedPeer, revokedPeerKey } from '../../../src/store/replication/revoked-peer.js';
 import { ManualClock } from '../../simulator/manual-clock.js';
 import { MemoryStore } from '../../simulator/memory-store.js';
 
@@ -225,6 +225,14 @@ describe('the guard of the majority', () => {
     assert.equal((await write({ key: pod })).code, 200);
     voters = ['a', 'b'];
     assert.equal((await write({ key: pod, value, fence: { role: 'controllers', epoch: 1 } })).code, 200);
+  });
+
+  it('keeps a revocation past the end that an earlier release gave it', async () => {
+    const { store, write } = await storeOf('abc');
+    const old = { ...revokedPeer('x', 'node-x', '1970-01-01T00:00:00Z'), expires: '1980-01-01T00:00:00Z' };
+    store.assign(revokedPeerKey('x'), old);
+    assert.equal((await write({ removePeer: { name: 'c', force: true } })).code, 200);
+    assert.ok(store.get(revokedPeerKey('x')));
   });
 
   it('strikes a peer off for good: at once with a majority, with --force without one, but never the last', async () => {
