@@ -13,6 +13,7 @@ import type { IpNetwork } from '../../base/ip-address.js';
 import { errorText } from '../../base/log.js';
 import { sameJson } from '../../base/same-json.js';
 import { runOrThrow, type Command } from '../../platform/host/command.js';
+import { isEnforced } from './inspection.js';
 import { openDespite, type Policy, type PublishedPort } from './policy.js';
 import { PolicyReader } from './reader.js';
 import { renderTable, TABLE_REMOVAL } from './table.js';
@@ -29,6 +30,7 @@ export class HostFirewall {
   /** Undefined until the firewall has been read. */
   private known: { readonly inForce: Policy | undefined; readonly latest: Policy | undefined } | undefined;
   private readFailure: string | undefined;
+  private readings = 0;
   private written: string | undefined;
   private work: Promise<void> = Promise.resolve();
   private isQueued = false;
@@ -93,10 +95,11 @@ export class HostFirewall {
 
   private async read(): Promise<void> {
     if (this.mode === 'ignore') return;
+    this.readings++;
     try {
       const latest = await this.reader.read();
       // In the middle of a reload, a firewall seems to be off or to have fewer rules. So a change must be seen twice.
-      const isSettled = !this.known || sameJson(latest, this.known.latest);
+      const isSettled = !this.known?.inForce || sameJson(latest, this.known.latest);
       this.known = { latest, inForce: isSettled ? latest : this.known?.inForce };
       this.readFailure = undefined;
     } catch (error) {
@@ -118,6 +121,8 @@ export class HostFirewall {
   }
 
   private async enforce(): Promise<void> {
+    // The table of the agent's last run outlasts a first reading that fails or falls into a reload.
+    if (this.readings === 1 && !this.known?.inForce && (await isEnforced(this.deps.command))) return;
     // A firewall that has never been read admits nobody.
     const rules = this.known ? this.known.inForce?.rules : [];
     const input = rules && this.ports.length > 0 ? renderTable(rules, this.ports, this.podRanges) : TABLE_REMOVAL;

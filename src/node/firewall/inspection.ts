@@ -17,12 +17,13 @@ function publishedBy(rule: string): PublishedPort[] {
   return [{ owner, protocol, port: Number(port), addresses: address && [address] }];
 }
 
+export const isEnforced = async (command: Command): Promise<boolean> =>
+  (await command.run('nft', ['list', 'table', ...TABLE.split(' ')]).catch(unlessMissing))?.code === 0;
+
 /** Resolves with a sentence that names them all, or with undefined if there is none. Needs root. */
 export async function bypassedFirewall(command: Command): Promise<string | undefined> {
   const policy = await new PolicyReader(command).read();
-  if (!policy) return undefined;
-  if ((await command.run('nft', ['list', 'table', ...TABLE.split(' ')]).catch(unlessMissing))?.code === 0)
-    return undefined;
+  if (!policy || (await isEnforced(command))) return undefined;
   let rules = '';
   for (const chain of ['KUBE-SERVICES', 'KUBE-NODEPORTS', 'KUBE-HOSTPORTS'])
     rules += (await command.run('iptables', ['-w', '5', '-t', 'nat', '-S', chain])).stdout;

@@ -144,6 +144,14 @@ describe("the pod network on a machine with others' rules", function () {
     await firewall.stop();
   });
 
+  it('keeps those rules if the agent starts while the firewall reloads', async () => {
+    const table = await sh('nft list table inet skein-firewall; iptables -F ufw-before-input');
+    const firewall = new HostFirewall({ clock: new ManualClock(), command }, 'enforce');
+    await firewall.prepare([{ owner: 'default/web', protocol: 'tcp', port: 8088 }], [], true);
+    assert.equal(await sh('nft list table inet skein-firewall'), table);
+    await firewall.stop();
+  });
+
   it('leaves no rule behind', async () => {
     await first.stop();
     assert.deepEqual((await readFootprint(command, lab.directory)).podRules, ['-4', '-6']);
