@@ -167,6 +167,7 @@ describe('a Compose project', function () {
     await cluster.restore();
     const list = ['-H', `unix:///proc/${pid}/root/docker.sock`, 'ps', '--format', '{{.Names}}'];
     await eventually('the socket answers', 30_000, async () => (await must('docker', list)) === 'seen-viewer-1\n');
+    assert.match(await must('docker', list.with(-1, '{{.Labels}}')), /com\.github\.nginx-proxy\.nginx-proxy\.nginx=/);
     await project.must('down');
   });
 

@@ -92,6 +92,7 @@ describe('pods on a node', function () {
     assert.deepEqual(await inside('confined', FACTS), ['Seccomp:\t2', '0', '5', 'confined', 'made']);
     assert.deepEqual(await inside('strict', FACTS), ['Seccomp:\t2', '0', '0', 'strict']);
     assert.deepEqual(await inside('named', 'hostname'), ['one.family.default.svc.cluster.local']);
+    assert.deepEqual(await inside('plain', 'cat /etc/hostname'), ['plain']);
   });
 
   it('have no limit where they ask for none, also in commands', async () => {

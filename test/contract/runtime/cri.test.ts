@@ -270,8 +270,12 @@ describe('the cri runtime', function () {
     const id = await run('plain', { devices: { ...devices, cdi: { ...cdi, nodes: node('/dev/zero', '/dev/gpu') } } });
     assert.equal(await shell(runtime, id, 'stat -c %t:%T /dev/widget /dev/gpu'), '1:3\n1:5');
     const hooks = [{ stage: 'createRuntime', path: '/bin/true' } as const];
+    // containerd 2 reads CDI files by default, so it is given the name, for which it has no file.
+    const refusal = /^\D*1\./.test(await runtime.version())
+      ? /cannot apply the createRuntime hook of CDI device example.com\/gpu=0/
+      : /unresolvable CDI devices example.com\/gpu=0/;
     const hooked = run('hooked', { devices: { ...devices, cdi: { ...cdi, hooks } } });
-    await assert.rejects(hooked, /cannot apply the createRuntime hook of CDI device example.com\/gpu=0/);
+    await assert.rejects(hooked, refusal);
   });
 
   it('runs a pod by its handler, and never by another', async () => {

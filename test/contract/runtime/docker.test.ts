@@ -1,14 +1,24 @@
 import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
 import { mkdtemp, readdir, readlink, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { ImageCollector } from '../../../src/node/images/image-collector.js';
 import { DockerRuntime } from '../../../src/node/runtime/docker/docker-runtime.js';
+import { DockerEngine } from '../../../src/node/runtime/docker/engine.js';
+import { DockerImages } from '../../../src/node/runtime/docker/images.js';
 import { PLAIN_ENGINE, type EngineFeatures } from '../../../src/node/runtime/docker/features.js';
 import { BUSYBOX_IMAGE, ensureBusybox, findOrStartDocker } from '../../simulator/docker-host.js';
-import type { ContainerConfig, Sandbox, SandboxConfig } from '../../../src/node/runtime/runtime.js';
+import {
+  RuntimeError,
+  type ContainerConfig,
+  type Sandbox,
+  type SandboxConfig,
+} from '../../../src/node/runtime/runtime.js';
+import { tarOf } from './fixtures.js';
 import { runtimeContract } from './runtime-contract.js';
 
 const none = () => Promise.resolve([]);
@@ -178,6 +188,32 @@ describe('docker sandboxes with a pod network', function () {
 
 describe('images on a docker engine', function () {
   this.timeout(60_000);
+
+  it('are absent after the load of an archive without their configuration and layers', async function () {
+    const host = await findOrStartDocker();
+    if ('unavailable' in host) this.skip();
+    const blob = (kind: string, text: string) => ({
+      mediaType: `application/vnd.oci.image.${kind}`,
+      digest: `sha256:${createHash('sha256').update(text).digest('hex')}`,
+      size: text.length,
+    });
+    const parts = { config: blob('config.v1+json', '{}'), layers: [blob('layer.v1.tar', 'layer')] };
+    const manifest = JSON.stringify({ schemaVersion: 2, ...parts });
+    const annotations = { 'io.containerd.image.name': 'docker.io/library/hollow:1' };
+    const entry = { ...blob('manifest.v1+json', manifest), annotations };
+    const archive = await tarOf([
+      { name: 'oci-layout', body: '{"imageLayoutVersion":"1.0.0"}' },
+      { name: 'index.json', body: JSON.stringify({ schemaVersion: 2, manifests: [entry] }) },
+      { name: `blobs/${entry.digest.replace(':', '/')}`, body: manifest },
+    ]);
+    const images = new DockerImages(new DockerEngine(systemClock, { host: host.dockerHost }), systemClock);
+    try {
+      await assert.rejects(images.load(Readable.from([archive])), RuntimeError);
+      assert.equal(await images.status('hollow:1'), undefined);
+    } finally {
+      await host.stop();
+    }
+  });
 
   it('go when no container has them, and only what was brought for pods', async function () {
     const host = await findOrStartDocker();

@@ -175,7 +175,9 @@ for (const kind of ['containerd', 'docker'] as const) {
       assert.ok(runtime.features().imageVolumes);
       const script = 'cat /whole/first /whole/dir/second /part/second; touch /whole/new';
       assert.match(await shell(runtime, await run('reader', { mounts }), `(${script}) 2>&1`), /^onetwotwo.*Read-only/);
-      await assert.rejects(run('escaper', { mounts: [await imageMount('/host', 'out')] }), /has no "out"/);
+      // With the containerd image store, Docker mounts the image itself, and refuses in its own words.
+      const refusal = /has no "out"|escapes the base directory.*subpath: out$/;
+      await assert.rejects(run('escaper', { mounts: [await imageMount('/host', 'out')] }), refusal);
     });
 
     it('runs a pod in a user namespace of its own, or refuses it', async () => {

@@ -87,7 +87,9 @@ export class Sandboxes {
         );
       }
       await this.removeLogs(folder);
-      throw isUnanswered(error) ? error : new RuntimeError('ERR_SANDBOX', errorText(error), { cause: error });
+      // Each attempt has another id, which would make a new Event of the same failure.
+      const text = errorText(error).replaceAll(/ "[0-9a-f]{64}"/g, '');
+      throw isUnanswered(error) ? error : new RuntimeError('ERR_SANDBOX', text, { cause: error });
     }
   }
 

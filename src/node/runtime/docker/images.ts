@@ -203,6 +203,10 @@ export class DockerImages {
       const loaded = /^Loaded image(?: ID)?: (\S+)/.exec(line);
       if (loaded?.[1] !== undefined) tags.push(loaded[1]);
     }
+    // If its configuration is missing too, that store even reports success.
+    for (const tag of tags)
+      if (!(await this.status(tag)))
+        throw new RuntimeError('ERR_RUNTIME', `the archive lacks parts of the image ${tag}`);
     return tags;
   }
 

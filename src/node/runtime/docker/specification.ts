@@ -274,8 +274,12 @@ function resolvConfMounts({ mounts, readOnlyRootfs }: ContainerConfig, { resolvC
 
 function mountsOf(all: readonly Mount[], features: EngineFeatures): object {
   const labelled = features.seLinux ? all.filter(({ relabel }) => relabel) : [];
+  const earlierOfImage = (mount: Mount) =>
+    mount.image ? all.filter(({ image }) => image?.id === mount.image?.id).indexOf(mount) : 0;
   return {
-    Mounts: all.filter((mount) => !labelled.includes(mount)).map((mount) => mountOf(mount, features)),
+    Mounts: all
+      .filter((mount) => !labelled.includes(mount))
+      .map((mount) => mountOf(mount, features, earlierOfImage(mount))),
     // Only this older form supports relabeling: the files get the label that the pod's containers share.
     ...(labelled.length > 0 ? { Binds: labelled.map(bindOf) } : {}),
   };
@@ -284,11 +288,12 @@ function mountsOf(all: readonly Mount[], features: EngineFeatures): object {
 function mountOf(
   { hostPath, containerPath, readOnly, recursive, propagation, image }: Mount,
   features: EngineFeatures,
+  earlierOfImage: number,
 ): object {
   if (image) {
     // The short id is used because some engines name a directory after the source and the target, and a file name has
-    // 255 bytes at most.
-    const source = image.id.replace('sha256:', '').slice(0, 12);
+    // 255 bytes at most. Docker 28 names it after the source alone, so each mount of an image takes one more digit.
+    const source = image.id.replace('sha256:', '').slice(0, 12 + earlierOfImage);
     return {
       Type: 'image',
       Source: source,
