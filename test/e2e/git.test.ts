@@ -1,0 +1,29 @@
+/** The shortest path from a push to a running service. The failures and previews are in `release/git.test.ts`. */
+import assert from 'node:assert/strict';
+import { useCluster } from './harness/cluster.js';
+import { composeFile, IMAGE, PATIENCE_MS, useGit, WEB } from './harness/git.js';
+
+describe('skein git', function () {
+  this.timeout(2 * PATIENCE_MS);
+  const cluster = useCluster(1, { runtime: 'docker' });
+  const { server, git, ends, serves } = useGit(cluster);
+
+  it('builds and deploys a repository, follows a push, and leaves the project running when it is removed', async () => {
+    const clone = await server.create('shop');
+    await clone.push({
+      'compose.yaml': composeFile({ web: { ...WEB, image: undefined, volumes: [], build: '.', ports: ['8080:80'] } }),
+      Dockerfile: `FROM ${IMAGE}\nCOPY text /\nRUN grep shop.svc /etc/resolv.conf && tr a-z A-Z </text >/www/index.html\n`,
+      text: 'one',
+    });
+    const flags = ['--interval', '2s', '--build', cluster.agent(1).name, '--build-memory', '256Mi'];
+    assert.match(
+      await git(['add', 'shop', ...server.flags('shop'), ...flags]),
+      /Step 3\/3[^]*Every push is now deployed/,
+    );
+    await serves(':8080', 'ONE');
+    await ends('shop', await clone.push({ text: 'two' }), 'Deployed');
+    assert.match(await git(['ls']), /^shop +shop +main +\w{8} +Deployed +\w+ +Change text$/m);
+    await git(['remove', 'shop', '--yes']);
+    await serves(':8080', 'TWO');
+  });
+});
