@@ -205,7 +205,9 @@ describe('a year of chores', function () {
     await follow('Restore the whole cluster', { from, to: here });
     await install(here);
     await assertData();
-    await until('the restore has ended', async () => (await problems()).every(({ rule }) => !/^Restore/.test(rule)));
+    await until('the restore has ended', async () =>
+      (await problems()).every(({ rule }) => rule !== 'RestoreUnfinished'),
+    );
     await nameMachine(here);
     assert.match(await follow('Restore the whole cluster', { block: 1 }), /1 path and 1 volume/);
     await shell('skein up');
