@@ -1,0 +1,109 @@
+/** Machines that stop, die, or cannot reach each other. */
+import { app, claim, inTurn, MOUNT, ON_CLAIM, restart, script, type Act, type Suite } from './case.js';
+
+const on =
+  (host: number, text: string): Act =>
+  (site) =>
+    site.shell(text, host);
+const switchOff =
+  (host: number): Act =>
+  ({ cluster }) =>
+    Promise.all([cluster.agent(host).kill(), cluster.lab.run('kill', host)]);
+const switchOn = (host: number) => inTurn(({ cluster }) => cluster.lab.run('start', host), restart(host));
+const join =
+  (host: number, ...role: string[]): Act =>
+  async ({ cluster }) =>
+    cluster.agent(host).start(...role, '--join', await cluster.agent(1).createToken(...role));
+const hasPeers =
+  (count: number): Act =>
+  (site) =>
+    site.until('the peers', async () => {
+      const { view, registered } = await (await site.cluster.api(1)).get('/skein/v1/status');
+      return view.voters.length === count && registered.length === count;
+    });
+
+const WRITER = { ...MOUNT, ...script('while :; do date >>/data/log; sync /data/log; sleep 1; done') };
+const COPIED = 'kubectl wait pvc/app --for condition=skein.dev/Copied --timeout 5m';
+
+export const machines: Suite = {
+  hosts: 3,
+  peers: 2,
+  cases: [
+    {
+      when: 'one of two machines is off',
+      provoke: inTurn(
+        `kubectl cordon h1\n${claim('skein-replicated')}${app(WRITER, ON_CLAIM, {}, 'StatefulSet')}
+        kubectl rollout status statefulset/app; kubectl uncordon h1; ${COPIED}`,
+        switchOff(2),
+      ),
+      expect: {
+        MajorityLost: [/1 of 2 registered peers; it lacks h2/, /Bring the missing machines back/],
+        NodeDown: [/h2 does not answer/, /Bring it back/],
+      },
+      fix: switchOn(2),
+    },
+    {
+      when: 'the witness is off',
+      provoke: inTurn(join(3, '--witness'), hasPeers(3), ({ cluster }) => cluster.agent(3).kill()),
+      expect: { WitnessDown: [/h3 does not answer/, /Bring it back/] },
+      fix: inTurn(({ cluster }) => cluster.agent(3).start('--witness'), hasPeers(3)),
+    },
+    {
+      when: "a volume's machine fails and returns",
+      provoke: inTurn(
+        COPIED,
+        switchOff(2),
+        (site) => site.sees({ VolumeFailedOver: [/when it is back/, /last writes/] }),
+        switchOn(2),
+      ),
+      expect: {
+        VolumeFailedOver: [/they are in the volume trash/, /dismiss/],
+        DataSetAside: [/default\/app/, /dismiss/],
+      },
+      fix: 'printed skein | grep default/app; printed kubectl',
+    },
+    {
+      when: 'an agent is killed',
+      provoke: ({ cluster }) => cluster.agent(2).kill(),
+      expect: { PeerUnresponsive: [/h2 is unresponsive, but its machine answers/, /Restart that agent/] },
+      fix: restart(2),
+    },
+    {
+      when: 'the machine with the copy is off',
+      provoke: switchOff(2),
+      expect: { VolumeWithoutCopy: [/Only node h1 has/, /Bring the other machines back/] },
+      fix: switchOn(2),
+    },
+    {
+      when: 'a machine is gone for good',
+      provoke: switchOff(2),
+      expect: { NodeDown: [/h2 does not answer/, /Gone for good/] },
+      fix: 'printed skein',
+    },
+  ],
+};
+
+export const paths: Suite = {
+  hosts: 3,
+  peers: 2,
+  cases: [
+    {
+      when: 'a machine has no policy routing',
+      provoke: inTurn("damage ip '*rule*'", restart(1)),
+      expect: { NodePathsUnprobed: [/ip is damaged/, /kernel with policy routing/] },
+      fix: inTurn('reinstall ip', restart(1)),
+    },
+    {
+      when: "a VPN's route lies in the range of Services",
+      provoke: 'ip route add 10.100.0.0/24 dev eth0',
+      expect: { NodeRoutesCollide: [/route to 10\.100\.0\.0\/24 by eth0 is in the Service range/, /Remove the route/] },
+      fix: 'ip route del 10.100.0.0/24',
+    },
+    {
+      when: 'only TCP passes between two machines',
+      provoke: on(2, 'iptables -t raw -I PREROUTING -i eth0 -p udp -j DROP'),
+      expect: { PodsUnreachable: [/the pods of h2 are unreachable from h1/, /open the ports/] },
+      fix: on(2, 'iptables -t raw -D PREROUTING -i eth0 -p udp -j DROP'),
+    },
+  ],
+};
