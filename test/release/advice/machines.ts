@@ -105,5 +105,35 @@ export const paths: Suite = {
       expect: { PodsUnreachable: [/the pods of h2 are unreachable from h1/, /open the ports/] },
       fix: on(2, 'iptables -t raw -D PREROUTING -i eth0 -p udp -j DROP'),
     },
+    {
+      when: 'a linked cluster is down',
+      provoke: async (site) => {
+        await site.cluster.agent(3).start();
+        const token = await site.until('a token', () => site.shell('skein link token home', 3));
+        await site.shell(`skein link add other ${token}`);
+        await site.cluster.agent(3).kill();
+      },
+      expect: { FederationDegraded: [/link other has been silent/, /`skein status` in both/] },
+      fix: inTurn(on(3, '! printed skein'), ({ cluster }) => cluster.agent(3).start()),
+    },
+    {
+      when: 'a removed machine is switched on',
+      provoke: inTurn(switchOff(2), 'skein peer remove --force h2', async ({ cluster }) => {
+        await cluster.lab.run('start', 2);
+        await cluster.agent(2).start();
+      }),
+      expect: { PeerRefused: [/removed from the cluster/, /this ends by itself/] },
+      fix: (site) => site.until('its agent exits', () => !site.cluster.agent(2).running),
+    },
+    {
+      when: 'keys are being rotated',
+      provoke: inTurn(
+        'skein link remove other',
+        ({ cluster }) => cluster.agent(3).stop(),
+        'skein rotate --yes --no-wait --grace 10s',
+      ),
+      expect: { RotationIncomplete: [/a key rotation is in the phase/, /--status/] },
+      fix: inTurn('printed skein; skein rotate --yes', async ({ cluster }) => cluster.closeConnections()),
+    },
   ],
 };

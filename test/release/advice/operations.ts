@@ -2,7 +2,19 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { LevelDisk } from '../../../src/store/level-disk.js';
-import { app, claim, inTurn, MOUNT, ON_CLAIM, restart, ROLLED_OUT, type Act, type Suite } from './case.js';
+import {
+  app,
+  apply,
+  claim,
+  inTurn,
+  MOUNT,
+  ON_CLAIM,
+  restart,
+  ROLLED_OUT,
+  script,
+  type Act,
+  type Suite,
+} from './case.js';
 
 const fill = (count: number) => `head -c 150000 /dev/urandom | base64 >text
   for n in $(seq ${count}); do kubectl create configmap "large-$n" --from-file text; done`;
@@ -20,8 +32,12 @@ const flipBit: Act = async ({ cluster }) => {
 
 /** The agent's reboot command only writes a file, on which the lab restarts that host. */
 const rebootFlags = (folder: string) => [
-  ...['--reboot-command', `touch ${folder}/power/off`, '--reboot-required-file', `${folder}/reboot-required`],
-  ...['--reboot-window', '00:00-23:59'],
+  '--reboot-command',
+  `touch ${folder}/power/off`,
+  '--reboot-required-file',
+  `${folder}/reboot-required`,
+  '--reboot-window',
+  '00:00-23:59',
 ];
 
 const powerCycle: Act = async (site) => {
@@ -126,6 +142,21 @@ export const maintenance: Suite = {
       provoke: 'skein reboot h1 --allow-downtime --yes --no-wait',
       expect: { NodeRebootFailed: [/power\/off/, /Remove the cause/] },
       fix: inTurn("mkdir power; printed 'skein reboot' '--allow-downtime --yes --no-wait'", powerCycle),
+    },
+    {
+      when: 'the process runtime meets a NetworkPolicy',
+      provoke: inTurn(
+        apply('networking.k8s.io/v1', 'NetworkPolicy', { podSelector: {} }),
+        restart(1, '--runtime', 'process'),
+      ),
+      expect: { PodsNotIsolated: [/process runtime.*h1/, /Use Docker/] },
+      fix: restart(1),
+    },
+    {
+      when: 'a pod floods its log',
+      provoke: app(script('while :; do yes $(seq 300) | head -c 1500000; sleep 1; done')),
+      expect: { NodeLogFlood: [/Pod default\/app-/, /print less/] },
+      fix: app(),
     },
   ],
 };

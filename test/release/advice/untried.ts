@@ -43,5 +43,4 @@ export const UNTRIED: Readonly<Record<string, readonly string[]>> = {
   'it needs ufw or firewalld on a host': ['NodeFirewallBypassed', 'NodeFirewallUnenforced'],
   'it needs the Git server of git.test.ts': ['GitDeploymentFailed', 'GitSourceUnreadable', 'GitSourceIncomplete'],
   'it needs a larger lab': ['NamespaceFailedOver', 'NodeNameTaken', 'PeerUnconnected', 'PodRangeOverlap'],
-  'it has no case yet': ['PodsNotIsolated', 'NodeLogFlood', 'FederationDegraded', 'PeerRefused', 'RotationIncomplete'],
 };
