@@ -9,6 +9,8 @@ export interface Instance {
   readonly service: string;
   /** The container or the pod. It survives a restart, but not an update. */
   readonly id: string;
+  /** The name of its pod, which begins with that of another service if it shares that one's network. */
+  readonly pod?: string;
   /** `created`, `running`, `exited with N`, or undefined while it is about to change. */
   readonly state: string | undefined;
   readonly restarts: number;
@@ -105,6 +107,7 @@ export function skeinEngine(cluster: Cluster, ...upFlags: string[]): Engine {
       return {
         service: name,
         id: metadata.uid,
+        pod: metadata.name,
         state: metadata.deletionTimestamp ? undefined : settled,
         restarts: restartCount,
         exec: (...argv) =>

@@ -29,12 +29,12 @@ async function probe(instance: Instance, ...args: string[]): Promise<string> {
 }
 
 /** Replaces what differs between any two runs. */
-function general(text: string, { service }: Instance, { address }: Engine): string {
+function general(text: string, { pod }: Instance, { address }: Engine): string {
   return text
     .replaceAll(address, 'MACHINE')
     .replaceAll(/^(hostname|env\.HOSTNAME)=(.*)$/gm, (line, key: string, name: string) => {
       if (/^h\d$/.test(name)) return `${key}=the machine's`;
-      return /^[0-9a-f]{12}$/.test(name) || name.startsWith(`${service}-`) ? `${key}=generated` : line;
+      return /^[0-9a-f]{12}$/.test(name) || name === pod ? `${key}=generated` : line;
     });
 }
 

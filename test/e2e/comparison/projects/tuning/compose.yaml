@@ -56,6 +56,12 @@ services:
       resources: { limits: { pids: 50 } }
       restart_policy: { condition: any, delay: 1s, window: 1s }
       placement: { preferences: [{ spread: node.labels.zone }], max_replicas_per_node: 1 }
+  owner:
+    extends: { file: common.yaml, service: probe }
+  guest:
+    extends: { file: common.yaml, service: probe }
+    network_mode: service:owner
+    init: true
 networks:
   fixed:
     ipam: { config: [{ subnet: 172.29.7.0/24 }] }
