@@ -15,14 +15,14 @@ const OUTSIDE_THE_AGENT = /^src\/(?:cli|installation)\//;
  */
 const EXEMPT = {
   'control/apiserver/http/listener.ts':
-    'it has its own thread, requests wait in priority levels, and bodies and watches count as client memory',
+    'it has its own thread, addresses share its connections, requests wait in priority levels, and bodies and watches count as client memory',
   'features/federation/links/handshake.ts': 'it never listens, and only starts TLS on an accepted connection',
   'features/federation/links/listener.ts': 'only a third site has it, and that runs no pods',
   'node/devices/node-devices.ts': 'only root can open its sockets',
   'node/dns/forwarder.ts': 'it only takes the reply to its own query',
   'node/ingress/free-port.ts': 'it only tests whether a port is free',
   'node/network/paths/probe-sockets.ts': 'it answers only the signed probes of nodes, one datagram with another',
-  'node/proxy/userspace/listener.ts': 'it only copies bytes for a limited number of flows',
+  'node/proxy/userspace/listener.ts': 'it only copies bytes for a limited number of flows, which callers share fairly',
   'node/runtime/cri/cni.ts': 'only the runtime can open its socket',
   'node/runtime/docker/gated-starts.ts': "it serves skein's own program once, before the container's begins",
   'platform/net/tcp-forwarder.ts':

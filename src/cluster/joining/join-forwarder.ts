@@ -5,7 +5,8 @@
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
-import { TcpForwarder, ConnectionLimit, type TcpAddress } from '../../platform/net/tcp-forwarder.js';
+import { ConnectionLimit } from '../../platform/net/connection-limit.js';
+import { TcpForwarder, type TcpAddress } from '../../platform/net/tcp-forwarder.js';
 import type { PeerMesh } from '../../p2p/peer-mesh.js';
 
 /** The mesh stream that carries a join. */

@@ -3,7 +3,8 @@
  * sites reach it. Bytes pass unchanged, so TLS ends in the server.
  */
 import { errorText, type Logger } from '../../base/log.js';
-import { ConnectionLimit, dialTcp, TcpForwarder, type TcpAddress } from '../../platform/net/tcp-forwarder.js';
+import { ConnectionLimit } from '../../platform/net/connection-limit.js';
+import { dialTcp, TcpForwarder, type TcpAddress } from '../../platform/net/tcp-forwarder.js';
 
 const MAX_CONNECTIONS = 4_096;
 

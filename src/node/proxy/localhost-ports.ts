@@ -10,6 +10,7 @@ import { portName } from './claims.js';
 import { LocalhostRefusals, type RefusalsDeps } from './localhost-refusals.js';
 import { serviceKeyOfPort, type ServicePortState } from './model.js';
 import { Balancer } from './userspace/balancer.js';
+import { ConnectionLimit } from '../../platform/net/connection-limit.js';
 import { listenTcp, listenUdp, type Listener } from './userspace/listener.js';
 
 export const MAX_LOCALHOST_PORTS = 256;
@@ -83,7 +84,7 @@ function choose(ports: readonly ServicePortState[], reserved: ReadonlySet<string
 
 export class LocalhostPorts {
   private readonly opened = new Map<string, Opened>();
-  private connections = 0;
+  private readonly limit = new ConnectionLimit(MAX_CONNECTIONS);
   private readonly refusals: LocalhostRefusals;
   /** Until when, by the monotonic clock, a new refusal is still tried again. */
   private readonly handovers = new Map<string, number>();
@@ -165,8 +166,7 @@ export class LocalhostPorts {
       clock,
       udpIdleMs: UDP_IDLE_MS,
       pick: (client) => balancer.pick(this.opened.get(name)?.port ?? port, client, clock.monotonicMs(), true),
-      acquire: () => this.connections < MAX_CONNECTIONS && ++this.connections > 0,
-      release: () => this.connections--,
+      limit: this.limit,
     });
     this.opened.set(name, { port, listener });
   }

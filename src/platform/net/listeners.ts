@@ -10,8 +10,9 @@ import { createServer as createHttp, type IncomingMessage, type Server, type Ser
 import { createServer as createHttps, type Server as SecureServer, type ServerOptions } from 'node:https';
 import { createServer as createTcp, type Server as TcpServer, type Socket } from 'node:net';
 import type { Clock } from '../../base/clock.js';
-import { clientMemory, FairPool, type Holder } from '../../base/fair-pool.js';
+import { clientMemory, type Holder } from '../../base/fair-pool.js';
 import { turnsOf } from '../../base/turns.js';
+import { ConnectionLimit } from './connection-limit.js';
 
 /** Each listener with its most connections. The fuzzer of listeners needs a target for every row. */
 export const LISTENERS = {
@@ -73,15 +74,9 @@ function connectionOf(spec: ListenerSpec, socket: Socket, size: () => number): C
 
 /** When all connections are in use, the caller that has the most loses its newest. */
 function limited<S extends TcpServer>(spec: ListenerSpec, server: S): S {
-  const places = new FairPool(() => spec.maxConnections ?? LISTENERS[spec.name]);
+  const limit = new ConnectionLimit(spec.maxConnections ?? LISTENERS[spec.name]);
   server.on('connection', (socket: Socket) => {
-    const place: Holder = {
-      caller: callerAt(spec, socket.remoteAddress),
-      size: () => 1,
-      evict: () => socket.destroy(),
-    };
-    socket.on('error', ignore).once('close', () => places.release(place));
-    places.charge(place);
+    limit.admit(socket.on('error', ignore), () => socket.destroy(), callerAt(spec, socket.remoteAddress));
   });
   // A failed accept concerns one connection only.
   return server.on('error', ignore);

@@ -7,21 +7,11 @@
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { pipeline, type Duplex } from 'node:stream';
-import { FairPool } from '../../base/fair-pool.js';
+import type { ConnectionLimit } from './connection-limit.js';
 
 export interface TcpAddress {
   readonly host: string;
   readonly port: number;
-}
-
-/**
- * Forwarders that are given the same object share the limit. Past it, the address that has the most connections loses
- * its newest, so that one pod cannot keep all others out.
- */
-export class ConnectionLimit extends FairPool {
-  constructor(max: number) {
-    super(() => max);
-  }
 }
 
 export interface TcpForwarderOptions {
@@ -69,15 +59,11 @@ export class TcpForwarder {
 
   private async forward(client: Socket): Promise<void> {
     const { limit, dial, onDialError } = this.options;
-    client.on('error', ignore);
-    const place = { caller: client.remoteAddress ?? '', size: () => 1, evict: () => resetConnection(client) };
-    limit.charge(place);
-    if (client.destroyed) return;
+    // The two pipelines alone come close to the ten listeners at which Node.js warns.
+    client.setMaxListeners(16).on('error', ignore);
+    if (!limit.admit(client, () => resetConnection(client))) return;
     this.clients.add(client);
-    client.once('close', () => {
-      limit.release(place);
-      this.clients.delete(client);
-    });
+    client.once('close', () => this.clients.delete(client));
     let upstream: Duplex | undefined;
     try {
       upstream = await dial(client);

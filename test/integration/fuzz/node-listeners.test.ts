@@ -14,6 +14,7 @@ import { DnsServer } from '../../../src/node/dns/dns-server.js';
 import { Listener } from '../../../src/node/dns/listener.js';
 import { framed } from '../../../src/node/dns/tcp-frame.js';
 import { HealthServers } from '../../../src/node/proxy/health-servers.js';
+import { ConnectionLimit } from '../../../src/platform/net/connection-limit.js';
 import { listenTcp, listenUdp } from '../../../src/node/proxy/userspace/listener.js';
 import { parseHostPort, tcpMultiaddr } from '../../../src/p2p/libp2p/address.js';
 import { frame } from '../../../src/p2p/libp2p/frames.js';
@@ -107,8 +108,7 @@ describe('listeners of a node, given fuzzed input', function () {
     const to = (echo: number) => ({
       clock: systemClock,
       pick: () => ({ ip: requireAddress(HOST), port: invalidPort ?? echo, local: true }),
-      acquire: () => true,
-      release: () => undefined,
+      limit: new ConnectionLimit(Infinity),
       udpIdleMs: 60_000,
     });
     const [tcp, udp] = [await listenTcp(HOST, port, to(echoes.tcp)), await listenUdp(HOST, port, to(echoes.udp))];

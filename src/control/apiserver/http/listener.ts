@@ -11,7 +11,9 @@ import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import type { Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
+import { memoryBudget } from '../../../base/memory-budget.js';
 import type { TlsMaterial, TlsRenewals } from '../../../base/tls.js';
+import { ConnectionLimit } from '../../../platform/net/connection-limit.js';
 import { followRenewals } from '../../../platform/net/tls-renewals.js';
 import { LocalFanOut, sendWithin, type FanOut } from './fan-out.js';
 import { FlushSchedule } from './flush-schedule.js';
@@ -29,6 +31,8 @@ export interface ListenerOptions {
   readonly feedBytes: number;
   /** How long an HTTP/2 connection may have no stream before it is closed, in milliseconds; 90,000 by default. */
   readonly idleMs?: number;
+  /** By default it follows from the machine's memory. */
+  readonly maxConnections?: number;
 }
 
 /** A handler that throws ends its own request and nothing else. */
@@ -82,6 +86,9 @@ const HTTP1 = {
   maxHeaderSize: MAX_HEADER_BYTES,
 };
 
+/** An idle TLS connection takes tens of kilobytes. */
+const connectionsFor = (memoryBytes: number) => Math.min(32_768, Math.max(4_096, memoryBytes / (256 * KIB)));
+
 export class Listener implements Front {
   readonly name = 'apiserver-listener';
   private readonly sockets = new Set<Socket>();
@@ -125,10 +132,12 @@ export class Listener implements Front {
         socket.destroy();
       }
     });
+    const limit = new ConnectionLimit(this.options.maxConnections ?? connectionsFor(memoryBudget()));
     server.on('connection', (socket: Socket) => {
       this.sockets.add(socket);
       socket.on('error', () => socket.destroy());
       socket.once('close', () => this.sockets.delete(socket));
+      limit.admit(socket, () => socket.destroy());
     });
     await new Promise<void>((resolve, reject) => {
       // Stays for good: a failed accept (no file descriptors, say) concerns one connection only.

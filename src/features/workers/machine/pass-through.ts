@@ -4,13 +4,8 @@
  */
 import type { Socket } from 'node:net';
 import type { Service } from '../../../base/lifecycle.js';
-import {
-  ConnectionLimit,
-  dialTcp,
-  resetConnection,
-  TcpForwarder,
-  type TcpAddress,
-} from '../../../platform/net/tcp-forwarder.js';
+import { ConnectionLimit } from '../../../platform/net/connection-limit.js';
+import { dialTcp, resetConnection, TcpForwarder, type TcpAddress } from '../../../platform/net/tcp-forwarder.js';
 
 const MAX_CONNECTIONS = 1_024;
 

@@ -4,15 +4,15 @@ import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Clock, Cancel } from '../../../base/clock.js';
 import { isPort } from '../../../base/ip-address.js';
+import type { ConnectionLimit } from '../../../platform/net/connection-limit.js';
+import { resetConnection } from '../../../platform/net/tcp-forwarder.js';
 import type { EndpointState } from '../model.js';
 
 export interface ListenerDeps {
   readonly clock: Clock;
   /** The endpoint for a new flow of this client, or undefined to refuse it. */
   pick(client: string): EndpointState | undefined;
-  /** Takes one of the bounded places for connections; false when there is none. */
-  acquire(): boolean;
-  release(): void;
+  readonly limit: ConnectionLimit;
   readonly udpIdleMs: number;
 }
 
@@ -27,15 +27,20 @@ export async function listenTcp(address: string, port: number, deps: ListenerDep
   const server: Server = createServer({ allowHalfOpen: true }, (client) => {
     client.on('error', () => undefined);
     const target = deps.pick(client.remoteAddress ?? '');
-    if (!target || !isPort(target.port) || !deps.acquire()) {
+    if (!target || !isPort(target.port)) {
       // A reset tells the client immediately that no endpoint responds.
       client.resetAndDestroy();
       return;
     }
+    // The place is held until both sockets have closed.
+    const sockets = new Set([client]);
+    const place = { caller: client.remoteAddress ?? '', size: () => 1, evict: () => sockets.forEach(resetConnection) };
+    deps.limit.charge(place);
+    if (client.destroyed) return;
     const upstream = connect({ host: target.ip, port: target.port, allowHalfOpen: true });
+    sockets.add(upstream);
     // Whoever fails resets the other; one that ended properly leaves the other to send what it still holds.
     upstream.on('error', () => client.resetAndDestroy());
-    let sockets = 2;
     for (const [socket, other] of [
       [client, upstream],
       [upstream, client],
@@ -44,7 +49,7 @@ export async function listenTcp(address: string, port: number, deps: ListenerDep
       socket.on('close', () => {
         open.delete(socket);
         if (!socket.readableEnded || !socket.writableFinished) other.destroy();
-        if (--sockets === 0) deps.release();
+        if (sockets.delete(socket) && sockets.size === 0) deps.limit.release(place);
       });
     }
     client.pipe(upstream);
@@ -69,15 +74,17 @@ export async function listenUdp(address: string, port: number, deps: ListenerDep
   const openFlow = (key: string, from: { address: string; port: number }) => {
     const target = deps.pick(from.address);
     // Sending to an invalid port throws, and a source port can be forged.
-    if (!target || !isPort(target.port) || !isPort(from.port) || !deps.acquire()) return undefined;
+    if (!target || !isPort(target.port) || !isPort(from.port)) return undefined;
     const socket = createSocket('udp4');
     let cancel: Cancel = () => undefined;
     const end = () => {
       if (!flows.delete(key)) return;
       cancel();
       socket.close();
-      deps.release();
+      deps.limit.release(place);
     };
+    // A source address can be forged, so all flows of this listener count as one caller.
+    const place = { caller: `${address}:${port}`, size: () => 1, evict: end };
     const touch = () => {
       cancel();
       cancel = deps.clock.timer(deps.udpIdleMs, end);
@@ -93,7 +100,8 @@ export async function listenUdp(address: string, port: number, deps: ListenerDep
     socket.on('error', end);
     const flow = { target, end, send };
     flows.set(key, flow);
-    return flow;
+    deps.limit.charge(place);
+    return flows.get(key);
   };
   server.on('message', (data, from) => {
     const key = `${from.address}:${from.port}`;

@@ -13,6 +13,7 @@ import { requireAddress, type IpAddress } from '../../../base/ip-address.js';
 import { ANY_PORT, type EndpointState, type ProxyState, type ServicePortState } from '../model.js';
 import type { Proxier } from '../proxier.js';
 import { Balancer } from './balancer.js';
+import { ConnectionLimit } from '../../../platform/net/connection-limit.js';
 import { listenTcp, listenUdp, type Listener, type ListenerDeps } from './listener.js';
 
 export interface UserspaceProxierDeps {
@@ -47,13 +48,15 @@ interface Opened {
 export class UserspaceProxier implements Proxier {
   private readonly opened = new Map<string, Opened>();
   private readonly addresses = new Set<IpAddress>();
-  private connections = 0;
+  private readonly limit: ConnectionLimit;
   private readonly complaints = new Set<string>();
 
   constructor(
     private readonly deps: UserspaceProxierDeps,
     private readonly options: UserspaceProxierOptions,
-  ) {}
+  ) {
+    this.limit = new ConnectionLimit(options.maxConnections);
+  }
 
   async sync(state: ProxyState, full: boolean): Promise<void> {
     const wanted = entries(state);
@@ -93,12 +96,7 @@ export class UserspaceProxier implements Proxier {
       clock: this.deps.clock,
       udpIdleMs: this.options.udpIdleMs,
       pick: (client) => this.pick(opened, client),
-      acquire: () => {
-        if (this.connections >= this.options.maxConnections) return false;
-        this.connections++;
-        return true;
-      },
-      release: () => this.connections--,
+      limit: this.limit,
     };
     const listen = entry.port.protocol === 'TCP' ? listenTcp : listenUdp;
     try {

@@ -2,7 +2,8 @@
 import type { Socket } from 'node:net';
 import { Duplex, PassThrough } from 'node:stream';
 import { errorText, type Logger } from '../../../base/log.js';
-import { ConnectionLimit, resetConnection, TcpForwarder } from '../../../platform/net/tcp-forwarder.js';
+import { ConnectionLimit } from '../../../platform/net/connection-limit.js';
+import { resetConnection, TcpForwarder } from '../../../platform/net/tcp-forwarder.js';
 import { VolumeError } from '../volume-error.js';
 import type { NodeCalls } from '../../../client/node-calls/calls.js';
 import { CLIENT_PORTS, loopbackAddressOf, TUNNEL_PORT } from './plan.js';

@@ -4,12 +4,8 @@ import { connect as connectFrom, createServer, type AddressInfo, type Socket } f
 import { PassThrough, type Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { deferred } from '../../../../src/base/deferred.js';
-import {
-  ConnectionLimit,
-  dialTcp,
-  TcpForwarder,
-  type TcpForwarderOptions,
-} from '../../../../src/platform/net/tcp-forwarder.js';
+import { ConnectionLimit } from '../../../../src/platform/net/connection-limit.js';
+import { dialTcp, TcpForwarder, type TcpForwarderOptions } from '../../../../src/platform/net/tcp-forwarder.js';
 
 const host = '127.0.0.1';
 const RESET = { code: 'ECONNRESET' };

@@ -178,6 +178,18 @@ describe('the userspace proxy', () => {
     }
   });
 
+  it('serves another client while one holds all connections', async () => {
+    proxier = make(2);
+    await proxier.sync(stateOf(service(await tcpServer('a'))), true);
+    await once(dial(), 'data');
+    const newest = dial();
+    await once(newest, 'data');
+    const other = connect({ host: IP, port, localAddress: '127.0.0.9' }).on('error', () => undefined);
+    closing.push(() => other.destroy());
+    const [[greeting], [error]] = await Promise.all([once(other, 'data'), once(newest, 'error')]);
+    assert.deepEqual([String(greeting), error.code], ['a:', 'ECONNRESET']);
+  });
+
   it('answers NodePorts on every address, for endpoints of its policy', async () => {
     const [a, b] = [await tcpServer('a'), await tcpServer('b')];
     const nodePort = await freePort();
