@@ -1,4 +1,5 @@
 /** Web servers that may sleep, on the first host of a cluster. A pod idles for a minute, so many run side by side. */
+import { setMaxListeners } from 'node:events';
 import { get as httpGet } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -119,6 +120,7 @@ export class Sleepers {
 export async function randomArrivals(urls: readonly string[], sleeps: number) {
   const outcome = { sleeps: 0, requests: 0, failures: [] as string[] };
   const enough = new AbortController();
+  setMaxListeners(urls.length, enough.signal);
   async function visit(url: string, seed: number): Promise<void> {
     const random = seededRandom(seed);
     let last: string | undefined;
