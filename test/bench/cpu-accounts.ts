@@ -40,6 +40,13 @@ export class CpuAccounts {
     }
   }
 
+  /** The processes that are counted. */
+  async pids(): Promise<string[]> {
+    const files = (await readdir(this.root, { recursive: true })).filter((file) => file.endsWith('cgroup.procs'));
+    const lists = await Promise.all(files.map((file) => readFile(join(this.root, file), 'utf8').catch(() => '')));
+    return lists.join('').split('\n').filter(Boolean);
+  }
+
   /** Milliseconds of CPU time of all hosts so far. */
   async spentMs(): Promise<number> {
     const each = this.hosts.map(async (host) => {

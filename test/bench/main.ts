@@ -23,6 +23,7 @@ import { rollout } from './rollout.js';
 import { scale } from './scale.js';
 import { scheduler } from './scheduler.js';
 import { badLinkBench, homeFailoverBench, sitesBench } from './sites.js';
+import { sleep } from './sleep.js';
 import { store } from './store.js';
 import { volumes } from './volumes.js';
 import { watch } from './watch.js';
@@ -48,6 +49,7 @@ const BENCHES: readonly Bench[] = [
   link,
   deploy,
   restart,
+  sleep,
   writes,
   failover,
   rebuild,
@@ -80,6 +82,7 @@ Benchmarks on hosts need root, Docker and no registry; etcd is measured where it
 SKEIN_E2E_LAB names the lab they make (bench).
 The benchmarks rest-* wait for SKEIN_BENCH_SETTLE_SECONDS (40), and then count for SKEIN_BENCH_REST_SECONDS (60).
 Only 300 s or more include the status that each node writes every 5 minutes.
+The benchmark sleep has SKEIN_BENCH_SLEEPERS services (50), which sleep SKEIN_BENCH_SLEEPS times in all (200).
 `;
 
 const { values, positionals } = parseArgs({

@@ -1,6 +1,8 @@
 /** Sleeping pods on one real host. Each test has its own pods, and all of them idle at the same time. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { connect, type Socket } from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -209,6 +211,10 @@ describe('sleeping pods on a real host', function () {
     console.log('first byte in ms:', firstByteMs);
   });
 
+  it('has answered by each route within a second', () => {
+    assert.equal(Object.values(firstByteMs).filter((ms) => ms < 1_000).length, 4, JSON.stringify(firstByteMs));
+  });
+
   it("outlasts the agent's restart, and answers a client that came meanwhile", async () => {
     await pods.asleep('restart', 'reboot');
     await cluster.agent(1).stop();
@@ -236,5 +242,20 @@ describe('sleeping pods on a real host', function () {
     assert.match(await get('reboot'), /^reboot /);
     await until('it runs', async () => (await pods.status('reboot')).state.running);
     assert.equal((await pods.status('reboot')).restartCount, 0);
+  });
+
+  it('wakes when the holder of packets dies', async () => {
+    await pods.asleep('holder');
+    const { pid } = cluster.agent(1);
+    for (const child of (await readFile(`/proc/${pid}/task/${pid}/children`, 'utf8')).trim().split(' '))
+      if ((await readFile(`/proc/${child}/comm`, 'utf8').catch(() => '')) === 'holder\n')
+        process.kill(Number(child), 'SIGKILL');
+    assert.match(await pods.event('holder', 'Woken'), /the end of its node's packet holder \(SIGKILL\)/);
+  });
+
+  it('leaves nothing on the machine after the last such pod', async () => {
+    await kubectl('delete', 'deployments,pods', '--all', '--all-namespaces', '--wait=false');
+    await until('its directory is gone', () => !existsSync(join(cluster.agent(1).dataDir, 'sleep')));
+    assert.doesNotMatch(await onHost('sh', '-c', 'iptables-save; ip6tables-save; ip address'), /SKEIN-SLEEP|169\.254/);
   });
 });
