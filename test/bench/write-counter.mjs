@@ -41,11 +41,13 @@ const directory = process.env.SKEIN_WRITE_COUNTER;
 if (directory) {
   const path = `${directory}/${process.pid}-${threadId}`;
   const server = createServer({ allowHalfOpen: true }, (socket) => {
-    socket.once('data', async (what) => {
+    const count = async (what) => {
       const finish = String(what) === 'bytes' ? await countBytes() : countPromises();
-      socket.once('end', async () => socket.end(JSON.stringify(await finish())));
+      const answer = async () => socket.end(JSON.stringify(await finish()));
+      socket.once('end', () => void answer());
       socket.write('\n');
-    });
+    };
+    socket.once('data', (what) => void count(what));
   });
   // The agent may replace its process with one that has other options.
   rmSync(path, { force: true });
