@@ -2,10 +2,13 @@
  * Hides the short freezes in which a group's snapshots are taken. A runtime refuses to start a command in a frozen
  * container, which would fail `kubectl exec` and exec probes at random, so the two take turns.
  */
+import { orAfter } from './patience.js';
 import type { Clock } from '../../../base/clock.js';
 
 /** A command that still runs after this long has been started. */
 const START_MS = 1_000;
+/** The same on an overloaded machine. */
+const SLOW_START_MS = 5_000;
 /** A probe that meets a longer freeze does not count. */
 const NOTICEABLE_MS = 250;
 const MAX_GROUPS = 256;
@@ -57,6 +60,13 @@ export class Freezes {
     const command = { container, sinceMs: this.clock.monotonicMs(), ended: Promise.allSettled([done]) };
     this.commands.add(command);
     return done.finally(() => this.commands.delete(command));
+  }
+
+  /** Resolves when no command is starting. One that a long freeze catches at its start blocks Docker until the thaw. */
+  async commandsStarted(): Promise<void> {
+    const nowMs = this.clock.monotonicMs();
+    const starting = [...this.commands].filter(({ sinceMs }) => nowMs - sinceMs < SLOW_START_MS);
+    await orAfter(this.clock, Promise.all(starting.map(({ ended }) => ended)), undefined, SLOW_START_MS);
   }
 
   /** The volumes whose freeze has lasted long enough to fail a probe. */

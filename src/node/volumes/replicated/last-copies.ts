@@ -31,6 +31,8 @@ export interface LastCopiesDeps {
   readonly hasMajority: () => boolean;
   /** Whether the service manager starts the agent again at once. */
   readonly isRestarting?: () => Promise<boolean>;
+  /** Resolves when containers can be frozen without blocking their runtime. */
+  readonly beforeFreeze?: () => Promise<void>;
   readonly leases: Pick<WriteLeases, 'holding' | 'leaseOf' | 'freeze' | 'commitMinSnapshot'>;
   readonly replicator: Pick<Replicator, 'copyNow' | 'newestCopy' | 'reportAll'>;
 }
@@ -63,6 +65,7 @@ export class LastCopies implements Service {
     if (exposed.length === 0 || !hasMajority()) return;
     const self = nodes.get('', this.node);
     const comesBack = (self && inMaintenance(self, clock.nowMs())) || (await isRestarting?.());
+    if (!comesBack) await this.deps.beforeFreeze?.();
     const protect = async ({ volume, term, canCopy }: (typeof exposed)[number]) => {
       const last = !comesBack && canCopy ? await this.copy(volume) : undefined;
       // A second copy that is slower must not take over either.

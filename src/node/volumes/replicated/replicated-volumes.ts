@@ -107,6 +107,7 @@ export class ReplicatedVolumes implements Receiver {
         ...deps,
         disk: this.disk,
         guard: this.guard,
+        beforeFreeze: () => this.freezes.commandsStarted(),
         receipts: receiptFiles(dataDir),
         transport: this.transport,
         allowsCopy: (volume, { metadata }) => {

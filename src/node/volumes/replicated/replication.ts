@@ -39,7 +39,7 @@ export interface ReplicationDeps
     Omit<ReplicatorDeps, 'leases' | 'snapshots' | 'isHere' | 'onLag'>,
     Pick<RedundancyDeps, 'integrity' | 'killWriters'>,
     Pick<LivenessDeps, 'majorityView'>,
-    Pick<LastCopiesDeps, 'isRestarting'>,
+    Pick<LastCopiesDeps, 'isRestarting' | 'beforeFreeze'>,
     Pick<ClaimConditionsDeps, 'claims'> {
   readonly random: Random;
   readonly events: EventRecorder;
