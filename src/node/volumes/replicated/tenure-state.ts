@@ -8,7 +8,7 @@
  * | `frozen` | the last renewal has expired | are frozen or dead | waits |
  * | `fencing` | the Lease is lost or being abandoned, or a freeze has failed | are being killed | waits |
  * | `releasing` | a release was sent, and only a renewal can show that it failed | are gone | waits |
- * | `ended` | this object writes the Lease no more | – | acquires it anew |
+ * | `ended` | this object writes the Lease no more | – | acquires it again |
  *
  * The guard freezes writers at their deadline in every state.
  */
