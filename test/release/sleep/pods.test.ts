@@ -164,7 +164,7 @@ describe('sleeping pods on a real host', function () {
     assert.deepEqual((await pods.status('silent')).lastState, {});
     assert.equal(await text(silent.end('still here')), 'still here');
     const woken = (await pods.list('events?fieldSelector=reason=Woken')).map((one) => one.involvedObject.name);
-    assert.deepEqual(woken.toSorted(), ['ingress', 'six', 'slow']);
+    assert.deepEqual(woken.map(String).toSorted(), ['ingress', 'six', 'slow']);
     assert.match(await kubectl('exec', 'client', '--', 'wget', '-qO-', 'probed'), /^probed /);
   });
 
