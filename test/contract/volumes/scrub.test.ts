@@ -1,6 +1,7 @@
 /** Bits that flip below a real btrfs. */
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -81,6 +82,16 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       await new PoolScrubDisk({ run }, pool).scrub(new AbortController().signal);
     }
     assert.deepEqual(started, ['', `--limit ${64 * MIB}`]);
+  });
+
+  it('scrubs no faster than its limit', async () => {
+    await pool.create('large', 128 * MIB);
+    await writeFile(fileOf('large'), randomBytes(96 * MIB));
+    execFileSync('sync', ['-f', pool.mount]);
+    const beganMs = performance.now();
+    assert.equal(await new PoolScrubDisk(command, pool).scrub(new AbortController().signal), true);
+    const tookMs = performance.now() - beganMs;
+    assert.ok(tookMs > 1_000, `96 MiB took ${tookMs} ms`);
   });
 
   it('finds on schedule which volumes and copies are damaged, and remembers it until the damage is gone', async () => {

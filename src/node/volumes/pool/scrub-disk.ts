@@ -124,7 +124,7 @@ export class PoolScrubDisk implements ScrubDisk {
     return (await readdir(join(this.pool.mount, folder)).catch(unlessMissing)) ?? [];
   }
 
-  /** From version 6.13 on, btrfs-progs replaces the kernel's limit with this option, which is unlimited by default. */
+  /** From version 6.13 on, btrfs-progs has a limit of its own, which takes the place of the kernel's for the run. */
   private async limitArguments(): Promise<string[]> {
     const { stdout, stderr } = await this.command.run('btrfs', ['scrub', 'start', '--help']);
     return `${stdout}${stderr}`.includes('--limit') ? ['--limit', String(SCRUB_BYTES_PER_SECOND)] : [];
