@@ -110,6 +110,9 @@ class WatchedThread {
     const worker = new Worker(entry, {
       name: 'agent',
       workerData,
+      // Node.js does not notice when a socket closes a descriptor from `fs.open`. At the thread's end it would close
+      // that number again, which may belong to another thread by then.
+      trackUnmanagedFds: false,
       resourceLimits: { stackSizeMb: STACK_MB, maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
     });
     const stop = () => worker.postMessage(isMachineShutdown(signal) ? SHUT_DOWN : STOP);
