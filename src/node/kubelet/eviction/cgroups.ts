@@ -111,14 +111,25 @@ export class Cgroups {
       .filter(({ held }) => held >= 0);
   }
 
+  /** On cgroup v2, the top-level cgroup that holds the agent and no pod, such as `system.slice`. */
+  services(): string | undefined {
+    const top = this.agentsTop();
+    return top !== undefined && !this.shared('cpu').includes(top) ? top : undefined;
+  }
+
   /** The file cache within the agent's `memory.min`. `MemAvailable` counts it, although no pod can get it. */
   protectedCache(): number {
-    const root = this.cgroupMounts().find(({ type }) => type === 'cgroup2')?.point;
-    if (root === undefined || this.hasMemoryV1()) return 0;
-    const top = /^0::\/([^/\n]+)/m.exec(kernelText(join(this.proc, 'self/cgroup')))?.[1];
+    const top = this.agentsTop();
     if (top === undefined) return 0;
-    const kept = Math.min(...['memory.min', 'memory.current'].map((name) => kernelNumber(join(root, top, name))));
-    return kept > 0 ? Math.max(0, kept - heldMemory(join(root, top))) : 0;
+    const kept = Math.min(...['memory.min', 'memory.current'].map((name) => kernelNumber(join(top, name))));
+    return kept > 0 ? Math.max(0, kept - heldMemory(top)) : 0;
+  }
+
+  private agentsTop(): string | undefined {
+    const root = this.cgroupMounts().find(({ type }) => type === 'cgroup2')?.point;
+    if (root === undefined || this.hasMemoryV1()) return undefined;
+    const top = /^0::\/([^/\n]+)/m.exec(kernelText(join(this.proc, 'self/cgroup')))?.[1];
+    return top && join(root, top);
   }
 
   private memoryLimit(folder: string): Pick<PodsMemory, 'file' | 'limit'> {

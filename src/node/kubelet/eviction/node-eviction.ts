@@ -131,7 +131,7 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
     openFilesGauge(cgroups),
     inotifyGauge(cgroups),
     conntrackGauge(cgroups, command),
-    logGauge(parts.logs),
+    logGauge(parts.logs, cgroups),
   ];
   const shortages = new ShortageWatch(
     { ...deps, report, pods: () => kubelet?.observed() ?? [], evict: (pod, why) => manager.evictFor(pod, why) },

@@ -14,6 +14,8 @@ import { Rates, type Gauge } from './shortage-watch.js';
 const SATURATED = 0.9;
 /** A pod dominates from this share of what is used. One thread on a machine with two cores stays below it. */
 const DOMINANT = 0.6;
+/** Pods count as having at least this share of the CPU, so that a small one is not blamed for a busy service. */
+const LEAST_FOR_PODS = 1 / 3;
 
 function cpuSeconds(folder: string | undefined): number {
   if (folder === undefined) return 0;
@@ -29,18 +31,27 @@ function cpuQuota(folder: string): number {
   return v1 > 0 ? v1 / kernelNumber(join(folder, 'cpu.cfs_period_us')) : 0;
 }
 
+/** The cores that are busy, including those that a hypervisor has stolen. */
+function machineCpu({ proc }: Cgroups, rates: Rates, nowMs: number) {
+  const stat = kernelText(join(proc, 'stat'));
+  const [user = 0, nice = 0, system = 0, idle = 0, wait = 0, irq = 0, soft = 0, stolen = 0] = (
+    rowsOf(stat.slice(0, stat.indexOf('\n')))[0] ?? []
+  )
+    .slice(1)
+    .map((ticks) => Number(ticks) / 100);
+  const busy = rates.of('busy', user + nice + system + irq + soft + stolen, nowMs);
+  const isSaturated = busy / (busy + rates.of('idle', idle + wait, nowMs)) >= SATURATED;
+  return { busy, stolen: rates.of('stolen', stolen, nowMs), isSaturated };
+}
+
 export function cpuGauge(cgroups: Cgroups): Gauge {
   const rates = new Rates();
-  /** The cores that are in use, for the machine and for each shared cgroup that is at its quota. */
+  /** The cores that pods can get, on a saturated machine and in each shared cgroup that is at its quota. */
   const saturated = (nowMs: number): number[] => {
-    const stat = kernelText(join(cgroups.proc, 'stat'));
-    const [user = 0, nice = 0, system = 0, idle = 0, wait = 0, irq = 0, soft = 0, stolen = 0] = (
-      rowsOf(stat.slice(0, stat.indexOf('\n')))[0] ?? []
-    )
-      .slice(1)
-      .map((ticks) => Number(ticks) / 100);
-    const busy = rates.of('busy', user + nice + system + irq + soft + stolen, nowMs);
-    const machine = busy / (busy + rates.of('idle', idle + wait, nowMs)) >= SATURATED ? [busy] : [];
+    const { busy, stolen, isSaturated } = machineCpu(cgroups, rates, nowMs);
+    // The hypervisor and the agent's neighbours, the runtime among them, come before any pod.
+    const taken = stolen + Math.max(0, rates.of('services', cpuSeconds(cgroups.services()), nowMs) || 0);
+    const machine = isSaturated ? [Math.max(busy - taken, LEAST_FOR_PODS * busy)] : [];
     const quotas = cgroups.shared('cpu').flatMap((folder) => {
       const quota = cpuQuota(folder);
       if (!(quota > 0)) return [];
@@ -61,7 +72,7 @@ export function cpuGauge(cgroups: Cgroups): Gauge {
         measure: ({ containers }) => sum(containers.map((one) => cpuSeconds(cgroups.of(one, 'cpuacct')))),
         describe: (cores, { spec }) =>
           cores * 1000 > 1.1 * (podRequests(spec).get('cpu')?.milliValue ?? 0)
-            ? `used most of the CPU time, ${cores.toFixed(1)} cores, which is more than it requests.`
+            ? `used most of the CPU time for pods, ${cores.toFixed(1)} cores, which is more than it requests.`
             : undefined,
       };
     },
@@ -185,20 +196,21 @@ export interface LogVolume {
   bytesRead(uid?: string): number;
 }
 
-export function logGauge(logs: LogVolume): Gauge {
+export function logGauge(logs: LogVolume, cgroups: Cgroups): Gauge {
   const rates = new Rates();
-  // No more than its pace is ever read of a pod, so the threshold is below the slowest pace.
-  const least = 0.8 * OUTPUT_RATES.least;
   return {
     shortage: 'LogFlood',
     isRate: true,
-    look: (nowMs) =>
-      rates.of('all', logs.bytesRead(), nowMs) >= least / 2
+    look(nowMs) {
+      // No more than its pace is ever read of a pod. A machine without CPU time to spare does not even reach that.
+      const least = (machineCpu(cgroups, rates, nowMs).isSaturated ? 0.25 : 0.8) * OUTPUT_RATES.least;
+      return rates.of('all', logs.bytesRead(), nowMs) >= least / 2
         ? {
             least,
             measure: ({ pod }) => logs.bytesRead(pod.metadata.uid),
             describe: (bytes) => `wrote at least ${bytesText(bytes)} of logs a second.`,
           }
-        : undefined,
+        : undefined;
+    },
   };
 }

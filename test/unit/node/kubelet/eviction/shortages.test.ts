@@ -217,7 +217,35 @@ for (const version of [1, 2]) {
       assert.deepEqual(new Set(await busy('entitled', 1.8)), new Set([undefined]));
       const found = await busy('hog', 1.8);
       assert.equal(found[2], undefined);
-      assert.match(found[3] ?? '', /^Pod shop.hog used most of the CPU time, 1.8 cores/);
+      assert.match(found[3] ?? '', /^Pod shop.hog used most of the CPU time for pods, 1.8 cores/);
+    });
+
+    /** The cause after a minute on a machine with one saturated core, of which these have a share. */
+    const saturated = async ({ pod = 0, stolen = 0, services = 0 }, gauge = cpuGauge(cgroups)) => {
+      const check = watching(gauge);
+      put('proc/self/cgroup', '0::/system.slice/skein.service');
+      let cause;
+      for (let seconds = 0; seconds < 60; seconds += 10) {
+        put('proc/stat', `cpu ${seconds * 100 * (1 - stolen)} 0 0 0 0 0 0 ${seconds * 100 * stolen}`);
+        put('cgroup/system.slice/cpu.stat', `usage_usec ${Math.round(seconds * services * 1e6)}`);
+        put(`${groupOf('database')}/cpu.stat`, `usage_usec ${Math.round(seconds * pod * 1e6)}`);
+        cause = await check();
+      }
+      return cause;
+    };
+
+    it('names a pod that takes the CPU time that the hypervisor and the services leave', async () => {
+      assert.equal(await saturated({ pod: 0.45 }), undefined);
+      assert.equal(await saturated({ pod: 0.1, stolen: 0.9 }), undefined);
+      const cause = await saturated({ pod: 0.45, ...either<object>({ stolen: 0.5 }, { services: 0.5 }) });
+      assert.match(cause ?? '', /^Pod shop.database used most of the CPU time for pods/);
+    });
+
+    it('names a pod for fewer logs if the machine has no CPU time for more', async () => {
+      const logs = { bytesRead: (uid = 'uid-hog') => (uid === 'uid-hog' ? (clock.monotonicMs() / 2000) * MI : 0) };
+      const check = watching(logGauge(logs, cgroups));
+      for (let round = 0; round < 6; round++) assert.equal(await check(), undefined);
+      assert.match((await saturated({}, logGauge(logs, cgroups))) ?? '', /^Pod shop.hog wrote at least 512 KiB/);
     });
 
     it('names a pod whose writes the disk is still taking from the cache', async () => {
@@ -285,7 +313,7 @@ for (const version of [1, 2]) {
 
     it('names a pod for a flood of logs, and not for a burst', async () => {
       let bytes = 0;
-      const check = watching(logGauge({ bytesRead: (uid) => (uid === 'uid-database' ? 0 : bytes) }));
+      const check = watching(logGauge({ bytesRead: (uid) => (uid === 'uid-database' ? 0 : bytes) }, cgroups));
       const print = (megabytes: number) => ((bytes += megabytes * MI), check());
       for (const megabytes of [0, 100, 0, 0, 10, 10]) assert.equal(await print(megabytes), undefined);
       assert.equal(await print(10), 'Pod shop/hog wrote at least 1.0 MiB of logs a second.');
