@@ -104,6 +104,8 @@ const kindOf = ({ pod, observed, removed }: PodState): SyncKind => {
 
 const RETRY = { baseMs: 500, maxMs: 30_000 } as const;
 const FAILURES_BEFORE_REMOVAL = 3;
+/** A sleeping pod has no files to refresh, and a wake syncs it anyway. */
+const ASLEEP_RESYNC_MS = 600_000;
 /**
  * More than a node has pods, since each pod may be waiting for a slow step. {@link SyncSlots} limits how many work at
  * once.
@@ -460,7 +462,7 @@ export class Kubelet implements Service {
       this.forget(uid);
       return;
     }
-    const resyncMs = this.options.resyncMs ?? 60_000;
+    const resyncMs = state.sleep?.phase === 'asleep' ? ASLEEP_RESYNC_MS : (this.options.resyncMs ?? 60_000);
     this.queue.addAfter(uid, Math.min(requeueAfterMs ?? Infinity, resyncMs));
   }
 

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { connect, type Socket } from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -246,10 +245,7 @@ describe('sleeping pods on a real host', function () {
 
   it('wakes when the holder of packets dies', async () => {
     await pods.asleep('holder');
-    const { pid } = cluster.agent(1);
-    for (const child of (await readFile(`/proc/${pid}/task/${pid}/children`, 'utf8')).trim().split(' '))
-      if ((await readFile(`/proc/${child}/comm`, 'utf8').catch(() => '')) === 'holder\n')
-        process.kill(Number(child), 'SIGKILL');
+    process.kill(Number(await must('pgrep', ['-x', '-P', String(cluster.agent(1).pid), 'holder'])), 'SIGKILL');
     assert.match(await pods.event('holder', 'Woken'), /the end of its node's packet holder \(SIGKILL\)/);
   });
 

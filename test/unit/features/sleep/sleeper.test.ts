@@ -118,6 +118,20 @@ describe('sleep', () => {
     assert.equal((await runtime.list()).containers.length, 2);
   });
 
+  it('does not ask the runtime about a sleeping pod every minute', async () => {
+    await create();
+    await idle();
+    await clock.advance(60_000);
+    const listPod = runtime.listPod.bind(runtime);
+    let calls = 0;
+    runtime.listPod = (uid) => {
+      calls++;
+      return listPod(uid);
+    };
+    await clock.advance(600_000);
+    assert.equal(calls, 1);
+  });
+
   it('stays awake for packets, open connections and sessions', async () => {
     await create();
     for (let round = 0; round < 3; round++) await clock.advance(50_000).then(() => connect());
