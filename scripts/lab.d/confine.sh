@@ -37,18 +37,9 @@ set_limits() {
   fi
 }
 
-# A cgroup of version 1 throttles neither writeback nor its children, so it cannot stand for a slow disk. QEMU's storage daemon can:
-# it mounts a throttled view of the image over the image itself.
-throttle_disk() {
-  local image=$DATA/h$1.img control=$RUN/h$1.disk
-  command -v qemu-storage-daemon >/dev/null || die "--throttle needs 'qemu-storage-daemon' (Debian: apt install qemu-system-common)"
-  mkfifo "$control.in" "$control.out" &&
-    qemu-storage-daemon --daemonize --pidfile "$control.pid" --chardev "pipe,id=control,path=$control" --monitor chardev=control \
-      --object throttle-group,id=speed --blockdev "file,node-name=image,filename=$image,cache.no-flush=on" \
-      --blockdev throttle,node-name=disk,throttle-group=speed,file=image \
-      --export "fuse,id=disk,node-name=disk,mountpoint=$image,writable=on" &&
-    echo '{"execute":"qmp_capabilities"}' >"$control.in"
-}
+# shellcheck source=scripts/lab.d/throttle.sh
+. "$LAB_D/throttle.sh"
+throttle_disk() { throttle_image "$DATA/h$1.img" "$RUN/h$1.disk"; }
 
 mount_disk() { mountpoint -q "$DATA/h$1" || mount -o loop "$DATA/h$1.img" "$DATA/h$1"; }
 
@@ -88,7 +79,7 @@ cmd_bandwidth() {
   need_host "${1:-}"
   [[ ${2:-} =~ ^[0-9]+$ ]] || die 'bandwidth needs a number of MB/s, or 0'
   [ -p "$RUN/h$1.disk.in" ] || die "host $1 was not confined with --throttle"
-  printf '{"execute":"qom-set","arguments":{"path":"speed","property":"limits","value":{"bps-total":%d}}}\n' $(($2 * 1000000)) >"$RUN/h$1.disk.in"
+  limit_image "$RUN/h$1.disk" "$2"
 }
 
 # The cable goes first, so that nobody hears how the programs react to the failing disk.

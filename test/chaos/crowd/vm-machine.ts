@@ -2,7 +2,7 @@
  * The guest of `scripts/release-check.d/vm` as the crowded machine, with cgroup v2 and the installed service. This process must run in
  * the guest's network namespace, where the guest's cable is plugged into the lab's bridge.
  *
- * The guest is a worker, because the emulated CPU is too slow for the heartbeats of a peer.
+ * The guest is a worker, because it is too slow for the heartbeats of a peer.
  */
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
@@ -19,19 +19,19 @@ import type { Machine } from './machine.js';
 const IMAGES = join(process.env['SKEIN_LAB_DIR'] ?? '/var/lib/skein-lab', 'images');
 const CUT = 'bridge skein-vm-cut';
 
-/** Limits that the emulated CPU can reach within a minute. systemd would derive a tiny limit for each unit from the first. */
+/** Limits that the slow guest can reach within a minute. systemd would derive a tiny limit for each unit from the first. */
 const prepare = (address: string) => `set -e
 printf '%s\\n' kernel.pid_max=1200 fs.file-max=20000 fs.inotify.max_user_watches=4096 net.netfilter.nf_conntrack_max=1024 \\
-  >/etc/sysctl.d/99-crowd.conf
+  vm.overcommit_memory=1 >/etc/sysctl.d/99-crowd.conf
 printf '[Manager]\\nDefaultTasksMax=infinity\\n' >/etc/systemd/system.conf.d/crowd.conf
 echo nf_conntrack >/etc/modules-load.d/crowd.conf
 printf '[Service]\\nExecStart=perl -MIO::Socket::INET -e "%s"\\n[Install]\\nWantedBy=multi-user.target\\n' \\
   '$$s = IO::Socket::INET->new(LocalPort => ${SINK_PORT}, Listen => 4096); $$s->accept while 1' >/etc/systemd/system/sink.service
 mkdir -m 700 /var/lib/skein
-echo '/dev/vdb /var/lib/skein ext4 defaults 0 0' >>/etc/fstab
+echo 'LABEL=data /var/lib/skein ext4 defaults 0 0' >>/etc/fstab
 mount /var/lib/skein && chmod 700 /var/lib/skein && rmdir /var/lib/skein/lost+found
 echo Address=${address}/24 >>/etc/systemd/network/eth0.network
-ip address add ${address}/24 dev eth0
+ip address add ${address}/24 dev $(sed -n s/^Name=//p /etc/systemd/network/eth0.network)
 modprobe nf_conntrack && sysctl -q -p /etc/sysctl.d/99-crowd.conf
 systemctl daemon-reload && systemctl enable --now sink`;
 

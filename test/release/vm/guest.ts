@@ -10,12 +10,9 @@ import { Shell } from '../install/shell.js';
 export const GUEST = '10.214.0.2';
 export const VM = join(ROOT, 'scripts/release-check.d/vm');
 export const MANIFESTS = join(ROOT, 'test/release/vm/manifests');
+export const SUITE = process.env['SKEIN_VM_SUITE'] ?? 'trixie';
 /** Files in this directory last as long as the machine. */
-export const RUN = join(
-  process.env['SKEIN_VM_DIR'] ?? '/var/tmp/skein-vm',
-  process.env['SKEIN_VM_SUITE'] ?? 'trixie',
-  'run',
-);
+export const RUN = join(process.env['SKEIN_VM_DIR'] ?? '/var/tmp/skein-vm', SUITE, 'run');
 export const KUBECONFIG = join(RUN, 'kubeconfig');
 
 /** The emulated CPU is some twenty times slower than a real one. */

@@ -10,10 +10,10 @@ import { must, run } from '../../e2e/harness/command.js';
 import { Lab } from '../../e2e/harness/lab.js';
 import { archiveIn, RELEASE } from '../install/release.js';
 import { Shell } from '../install/shell.js';
-import { guest, RUN, SLOW } from './guest.js';
+import { guest, RUN, SUITE, SLOW } from './guest.js';
 
 export const OUTSIDE = '10.214.0.1';
-const NETWORK = '--net=/run/netns/skein-vm';
+const NETWORK = `--net=/run/netns/skein-vm-${SUITE}`;
 const HOME = join(RUN, 'outside');
 const PROGRAM = join(HOME, 'program');
 
