@@ -30,7 +30,7 @@ const CLASS_ANNOTATION = 'kubernetes.io/ingress.class';
 /** Compose files often mount these without `:ro`, but no program writes to them. */
 const CLOCK_PATHS = ['/etc/localtime', '/etc/timezone', '/usr/share/zoneinfo'];
 
-interface Planned {
+export interface Planned {
   readonly resource: ResourceRef;
   readonly object: KubeObject;
 }
@@ -46,8 +46,11 @@ const KEEP: Verdict = { type: 'keep' };
 const kindOf = ({ resource: { group, resource } }: Planned) => `${group}/${resource}`;
 const quoted = (text: string) => `'${text.replaceAll("'", "'\\''")}'`;
 
-/** `objects` are in the copy's namespace already, and `from` is that of the original. */
-export function planCopy<T extends Planned>(objects: readonly T[], from: string): { objects: T[]; warnings: string[] } {
+/** `objects` are in the copy's namespace already, and `from` has those of its originals. */
+export function planCopy<T extends Planned>(
+  objects: readonly T[],
+  from: readonly string[],
+): { objects: T[]; warnings: string[] } {
   const original = new Original(objects, from);
   const warnings: string[] = [];
   const separated = objects.flatMap((planned) => {
@@ -77,15 +80,15 @@ export function planCopy<T extends Planned>(objects: readonly T[], from: string)
   return { objects: separated, warnings };
 }
 
-/** Finds the DNS names of the original's Services in the objects of the copy. */
-class Original {
+/** Finds what the objects of the copy have of the original, such as the DNS names of its Services. */
+export class Original {
   private readonly services: ReadonlySet<string | undefined>;
   /** By `kind/name`, the first such name in each ConfigMap and Secret. */
   private readonly named = new Map<string, string | undefined>();
 
   constructor(
     objects: readonly Planned[],
-    private readonly namespace: string,
+    private readonly namespaces: readonly string[],
   ) {
     const byKind = groupBy(objects, kindOf);
     this.services = new Set(byKind.get('/services')?.map(({ object }) => object.metadata.name));
@@ -105,13 +108,20 @@ class Original {
       const labels = word.toLowerCase().split('.');
       return labels.some(
         (label, at) =>
-          label === this.namespace &&
+          this.namespaces.includes(label) &&
           (labels[at + 1] === 'svc' || (!labels[at + 1] && this.services.has(labels[at - 1] ?? ''))),
       );
     });
   }
 
-  nameUsedBy(spec: PodSpec): string | undefined {
+  /** The first few reasons why such a pod must not run beside the original. */
+  sharedBy(spec: PodSpec): string[] {
+    const name = this.nameUsedBy(spec);
+    const named = name === undefined ? [] : [`its settings name the original's ${name}`];
+    return [...new Set([...outsideUsesOf(spec), ...named])].slice(0, 5);
+  }
+
+  private nameUsedBy(spec: PodSpec): string | undefined {
     const { configMaps, secrets } = podReferences({ metadata: {}, spec });
     const keys = [
       ...Array.from(configMaps, (name) => `/configmaps/${name}`),
@@ -126,12 +136,10 @@ function verdictOn(planned: Planned, original: Original): Verdict {
   const kind = kindOf(planned);
   const spec = podOf(kind, object)?.spec;
   if (spec) {
-    const reasons = [...sharedBy(spec, original)];
+    const reasons = original.sharedBy(spec);
     if (resource.group === 'batch') reasons.push("it would repeat the original's work");
     const by = switchOf(kind, object) ?? switchOfStopped(object);
-    return by && reasons.length > 0
-      ? { type: 'stop', by, why: [...new Set(reasons)].slice(0, 5).join(', and ') }
-      : KEEP;
+    return by && reasons.length > 0 ? { type: 'stop', by, why: reasons.join(', and ') } : KEEP;
   }
   if (kind === '/services') return serviceVerdict(object as Service);
   if (kind === '/endpoints' || kind === 'discovery.k8s.io/endpointslices')
@@ -161,7 +169,7 @@ function isChannel(volume: Volume): boolean {
   return type === 'Socket' || type.endsWith('Device') || /^\/(?:dev|run|var\/run)(?:\/|$)|\.sock$/.test(path);
 }
 
-function* sharedBy(spec: PodSpec, original: Original): Generator<string> {
+function* outsideUsesOf(spec: PodSpec): Generator<string> {
   for (const volume of writtenVolumes(spec)) {
     const storage = outsideStorageOf(volume);
     if (storage !== undefined && !CLOCK_PATHS.includes(hostPathOf(volume) ?? ''))
@@ -177,8 +185,6 @@ function* sharedBy(spec: PodSpec, original: Original): Generator<string> {
     for (const { hostPort } of ports) if (hostPort) yield `it opens the port ${hostPort} of its machine`;
     for (const name of Object.keys(resources?.limits ?? {})) if (name.includes('/')) yield `it uses the device ${name}`;
   }
-  const name = original.nameUsedBy(spec);
-  if (name !== undefined) yield `its settings name the original's ${name}`;
 }
 
 function serviceVerdict({ metadata, spec }: Service): Verdict {
@@ -189,14 +195,22 @@ function serviceVerdict({ metadata, spec }: Service): Verdict {
   );
   const annotations = Object.fromEntries(published.map((key) => [key, null]));
   if (spec?.type !== 'LoadBalancer') {
-    const note = "lacks the annotations that publish the original's addresses";
-    return published.length > 0 ? { type: 'change', patch: { metadata: { annotations } }, note } : KEEP;
+    // A cluster IP without external addresses may not have a policy for their traffic.
+    const hasPolicy = spec?.type !== 'NodePort' && spec?.externalTrafficPolicy !== undefined;
+    const patch = {
+      metadata: { annotations },
+      spec: { externalIPs: null, ...(hasPolicy && { externalTrafficPolicy: null }) },
+    };
+    const note = "does not publish the original's addresses";
+    return published.length > 0 || spec?.externalIPs || hasPolicy ? { type: 'change', patch, note } : KEEP;
   }
   // A node port would open a port to clients that the source ranges keep out.
   const type = spec.loadBalancerSourceRanges?.length ? 'ClusterIP' : 'NodePort';
   const unbalanced = {
     type,
     allocateLoadBalancerNodePorts: null,
+    externalIPs: null,
+    loadBalancerIP: null,
     loadBalancerClass: null,
     loadBalancerSourceRanges: null,
     ...(type === 'ClusterIP' && { externalTrafficPolicy: null }),

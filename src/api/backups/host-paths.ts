@@ -80,15 +80,23 @@ export function claimFor(saved: SavedPath, namespace: string, name: string, rest
   return { resource: PERSISTENTVOLUMECLAIMS, object, uid: '', owners: [], managers: [], volume: saved };
 }
 
-/** Returns the workload with claims in place of the saved paths. A path that several machines had is left. */
-export function withClaimsForPaths(kind: string, original: KubeObject, saved: readonly SavedPath[]): KubeObject {
+export type ClaimedPath = Pick<HostPath, 'path' | 'claim'>;
+
+/** The saved path that has the files of `path`. There is none if several machines had it. */
+export function savedAround(path: string, saved: readonly ClaimedPath[]): ClaimedPath | undefined {
+  const [around, ...more] = saved.filter((one) => isWithin(path, one.path));
+  return more.length === 0 ? around : undefined;
+}
+
+/** Returns the workload with claims in place of the saved paths. */
+export function withClaimsForPaths(kind: string, original: KubeObject, saved: readonly ClaimedPath[]): KubeObject {
   if (saved.length === 0 || kind === 'apps/daemonsets' || !podOf(kind, original)) return original;
   const object = structuredClone(original);
   const spec = podOf(kind, object)?.spec;
   for (const volume of spec?.volumes ?? []) {
     const path = hostPathOf(volume) ?? '';
-    const [around, ...more] = saved.filter((one) => isWithin(path, one.path));
-    if (!around || more.length > 0) continue;
+    const around = volume.hostPath && savedAround(path, saved);
+    if (!around) continue;
     delete volume.hostPath;
     volume.persistentVolumeClaim = { claimName: around.claim };
     const inner = posix.relative(around.path, path);

@@ -5,12 +5,13 @@
 import type { Manifest, SavedVolume } from './catalog.js';
 import { claimClassifier, isOf, objectsOf, type StoredObject } from './contents.js';
 import { planCopy } from './copy-plan.js';
+import { copyRecordsFor } from './copy-record.js';
 import { claimFor, withClaimsForPaths } from './host-paths.js';
 import type { BackupRestoreSpec, SavedPath } from './resources.js';
 import { unboundClaim } from './restored-claims.js';
 import { controllerOf, type KubeObject, type OwnerReference } from '../object.js';
 import { CLUSTER_REGISTRY } from '../registry/names.js';
-import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, SERVICES, type ResourceRef } from '../resource.js';
+import { CONFIGMAPS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, SERVICES, type ResourceRef } from '../resource.js';
 import type { Job } from '../types/batch-v1.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod, Secret, Service } from '../types/core-v1.js';
 import type { ManagedFieldsEntry } from '../types/meta-v1.js';
@@ -99,7 +100,17 @@ export function planNamespace(
     ...one,
     object: withClaimsForPaths(`${one.resource.group}/${one.resource.resource}`, one.object, paths),
   }));
-  const copy = planCopy<PlannedObject>([...paths.map(asClaim), ...moved], namespace);
+  const records = copyRecordsFor(
+    objects.map(({ object }) => object),
+    { from: namespace, to: toNamespace },
+    paths,
+  );
+  // The records come first, so that an `up` during the restore finds them.
+  const first = [...records.values()].flatMap((object) =>
+    object ? { resource: CONFIGMAPS, object, uid: '', owners: [], managers: [] } : [],
+  );
+  const rest = moved.filter(({ object }) => object.kind !== 'ConfigMap' || !records.has(object.metadata.name ?? ''));
+  const copy = planCopy<PlannedObject>([...first, ...paths.map(asClaim), ...rest], [namespace]);
   const notes = paths.map(({ path, node, claim: name }) => `the files of ${path} on ${node} are in the claim ${name}`);
   return { objects: copy.objects, warnings: [...warnings, ...notes, ...copy.warnings] };
 }

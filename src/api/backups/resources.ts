@@ -23,6 +23,8 @@ export const BACKUP_ANNOTATION = {
   replace: `${BACKUP_GROUP}/replace`,
   /** On a workload of a restored cluster, until its paths are filled. */
   held: `${BACKUP_GROUP}/held`,
+  /** On the record of a Compose project that was restored under a new name: the namespaces of its originals. */
+  copyOf: `${BACKUP_GROUP}/copy-of`,
   /** On a claim. */
   skip: `${BACKUP_GROUP}/skip`,
   /** On a pod. */

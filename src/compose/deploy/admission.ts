@@ -11,7 +11,7 @@ import { SERVICE_LABEL } from '../translate/names.js';
 import { identityOf, objectsOf, type Translation } from '../translate/translate.js';
 import { serviceOf } from './changes.js';
 import { choicesOf } from './exposure.js';
-import { restorable } from './journal.js';
+import { restorable } from './restorable.js';
 
 export const isPolicy = (object: KubeObject): object is NetworkPolicy => object.kind === 'NetworkPolicy';
 

@@ -11,7 +11,7 @@ import { recordedImages } from '../translate/images.js';
 import { objectName } from '../translate/names.js';
 import { identityOf, type ServicePlan } from '../translate/translate.js';
 import { containersOf, hasFailed, isData, serviceOf, templateOf } from './changes.js';
-import { restorable } from './journal.js';
+import { restorable } from './restorable.js';
 import { originOf, withOrigin } from './origins.js';
 
 export type Edit = 'definition' | 'image' | 'variables' | 'files';

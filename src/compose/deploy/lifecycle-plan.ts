@@ -8,7 +8,7 @@ import { child } from '../read/tree.js';
 import type { Dependency } from '../translate/dependencies.js';
 import { objectName } from '../translate/names.js';
 import { containersOf, hasCompleted, hasFinished, serviceOf, templateOf } from './changes.js';
-import { restorable } from './journal.js';
+import { restorable } from './restorable.js';
 import { keysOf, originOf } from './origins.js';
 import { EMPTY_PLAN, removal, type Operation, type Plan, type Step } from './plan.js';
 import { isStopped } from './progress.js';
@@ -19,7 +19,8 @@ const RESTARTED_AT = 'kubectl.kubernetes.io/restartedAt';
 const replicasOf = ({ spec }: KubeObject) => (spec as { replicas?: number }).replicas;
 export const isSuspended = ({ metadata }: KubeObject): boolean => metadata.annotations?.[STOPPED] !== undefined;
 /** A Job that `stop` has not suspended. In a copy from a backup, it would repeat the original's work. */
-const isHeld = (one: KubeObject) => (one.spec as { suspend?: boolean }).suspend === true && !isSuspended(one);
+export const isHeld = (one: KubeObject): boolean =>
+  (one.spec as { suspend?: boolean }).suspend === true && !isSuspended(one);
 
 /** The files help out for a workload of an earlier release. */
 function dependenciesOf(workload: KubeObject, project: Project | undefined): readonly Dependency[] {

@@ -1,4 +1,5 @@
 /** The first step of every command: all that it needs to know about the cluster. Nothing is written. */
+import type { CopyRecord } from '../../api/backups/copy-record.js';
 import type { Stored } from '../../api/object.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { printable } from '../../base/printable.js';
@@ -11,6 +12,7 @@ import { DeployError } from './environment.js';
 import { readExposure } from './exposure.js';
 import { readMachines } from './machines.js';
 import { isClaim, isWorkload, type ProjectClient } from './project-client.js';
+import { readCopy } from './restored-copy.js';
 import type { Session } from './session.js';
 
 /** The translation gets the fields that `TranslateOptions` has too. */
@@ -22,15 +24,24 @@ export interface Observed {
   readonly foreignClaims?: readonly PersistentVolumeClaim[] | undefined;
   readonly machines: Machines;
   readonly exposure?: Exposure;
+  readonly copy?: CopyRecord | undefined;
   /** The nodes that put the data of removed containers into their trash. Absent until they are asked. */
   readonly trashNodes?: ReadonlySet<string>;
 }
 
 export async function observe(client: ProjectClient): Promise<Observed> {
   const existing = await client.objects();
-  const [machines, exposure] = await Promise.all([readMachines(client), readExposure(client, existing)]);
+  const [machines, found, copy] = await Promise.all([
+    readMachines(client),
+    readExposure(client, existing),
+    readCopy(client),
+  ]);
+  // On the original's shared networks, a copy would get a part of its requests and write to its database.
+  const exposure = copy?.originals.length ? { ...found, mayJoin: false } : found;
   const claims = [...existing.filter(isClaim), ...(await client.restoredClaims())];
-  return { existing, machines, exposure, claims, foreignClaims: await client.foreignClaims() };
+  // Nobody expects a copy to share its volumes, so it needs no warning that it does not.
+  const foreignClaims = copy ? undefined : await client.foreignClaims();
+  return { existing, machines, exposure, copy, claims, foreignClaims };
 }
 
 /** Waits for the workloads that an interrupted command has begun to delete. */

@@ -11,7 +11,7 @@ import type { ServicePlan, Translation } from '../translate/translate.js';
 import { Warnings } from '../warnings.js';
 import { admissions } from './admission.js';
 import { changesText, planChanges, serviceOf } from './changes.js';
-import { DeployError } from './environment.js';
+import { DeployError, refuse } from './environment.js';
 import { check, execute } from './execute.js';
 import { joining } from './exposure.js';
 import { refuseUnfinished } from './import-marks.js';
@@ -22,6 +22,7 @@ import { dependenciesOf, oneOffVolumes } from './one-off.js';
 import { withOrigins } from './origins.js';
 import { isWorkload } from './project-client.js';
 import { isAbout, partOf, resolveImages, type Images, type Source } from './resolve.js';
+import { isLeftOut, sharingTexts } from './restored-copy.js';
 import { planUpdate } from './update-plan.js';
 import type { Session } from './session.js';
 
@@ -44,9 +45,10 @@ function neededIn(translation: Translation, { key, deps }: SetupRequest, { exist
   const service = translation.services.find(({ name }) => name === key);
   // A pod of its own would bypass the other's network, which is often a VPN.
   if (!service) throw new DeployError(printable(`${key} has the network of another service; use skein exec`));
+  refuse(sharingTexts([service]));
   const liveOf = ({ workload }: ServicePlan) =>
     existing.filter((one) => isWorkload(one) && serviceOf(one) === serviceOf(workload));
-  const dependencies = deps ? dependenciesOf(service, translation) : [];
+  const dependencies = deps ? dependenciesOf(service, translation).filter((one) => !isLeftOut(one)) : [];
   const absent = dependencies.filter((one) => liveOf(one).length === 0);
   return { service, absent, all: [...absent, service], stopped: dependencies.flatMap(liveOf).filter(isSuspended) };
 }

@@ -11,6 +11,7 @@ import type { Event, Node, PersistentVolumeClaim, Pod, Secret } from '../../api/
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
 import { pathOf, type HttpClient } from '../../client/http-client.js';
 import { isUnreachable } from '../../client/http-connection.js';
+import { KINDS, resourceOf, WORKLOADS } from '../translate/kinds.js';
 import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL } from '../translate/names.js';
 import { printable } from '../../base/printable.js';
 import { DeployError } from './environment.js';
@@ -19,17 +20,6 @@ const FIELD_MANAGER = 'skein-up';
 /** Long enough for the cluster to elect a new sequencer. */
 const RETRY = { attempts: 30, pauseMs: 1_000 };
 export const POLL_MS = 300;
-
-const WORKLOADS = [resources.DEPLOYMENTS, resources.STATEFULSETS, resources.DAEMONSETS, resources.JOBS];
-const KINDS = [
-  resources.INGRESSES,
-  ...WORKLOADS,
-  resources.SERVICES,
-  resources.NETWORKPOLICIES,
-  resources.CONFIGMAPS,
-  resources.SECRETS,
-  resources.PERSISTENTVOLUMECLAIMS,
-];
 
 export const isWorkload = ({ kind }: KubeObject): boolean => WORKLOADS.some((one) => one.kind === kind);
 type ClaimOf<T> = T extends Stored ? Stored<PersistentVolumeClaim> : PersistentVolumeClaim;
@@ -44,12 +34,6 @@ export const isRestored = (object: KubeObject): boolean =>
   !object.metadata.ownerReferences?.length;
 
 const trashPath = (node: string) => `/api/v1/nodes/${encodeURIComponent(node)}/proxy${TRASH_PATH}`;
-
-function resourceOf({ kind }: KubeObject): resources.ResourceRef {
-  const resource = [...KINDS, resources.PODS, resources.REPLICASETS].find((one) => one.kind === kind);
-  if (!resource) throw new Error(`a project has no objects of the kind ${kind}`);
-  return resource;
-}
 
 export class ProjectClient {
   private readonly labelSelector: string;

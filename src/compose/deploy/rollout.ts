@@ -9,8 +9,6 @@ import { ClaimWatch } from './claim-watch.js';
 import { restoreClaim } from './data-moves.js';
 import { DeployError } from './environment.js';
 import { recordChoices } from './exposure.js';
-import { Journal } from './journal.js';
-import { isSuspended } from './lifecycle-plan.js';
 import { recordHomes } from './machines.js';
 import type { Observed } from './observe.js';
 import { trimExtensions } from './one-off-policies.js';
@@ -33,7 +31,6 @@ const lacksAddress = (object: KubeObject) =>
   (object as Service).spec?.type === 'LoadBalancer' && !(object as Service).status?.loadBalancer?.ingress?.length;
 
 export class Rollout {
-  private readonly journal: Journal;
   private readonly claims: ClaimWatch;
   private readonly judges = new Map<string, ProgressJudge>();
   private readonly progress = new Map<string, Progress>();
@@ -51,7 +48,6 @@ export class Rollout {
   ) {
     const { client, clock, timeoutMs } = session;
     this.client = client;
-    this.journal = new Journal(client, timeoutMs);
     this.claims = new ClaimWatch(client, clock, timeoutMs, (name, text) => this.say(name, text));
   }
 
@@ -79,34 +75,6 @@ export class Rollout {
     }
   }
 
-  /** Resolves with whether the earlier workloads are healthy again. */
-  async rollBack(): Promise<boolean> {
-    const { clock } = this.session;
-    let isHealthy = true;
-    await trimExtensions(this.client, this.observed.existing);
-    await this.journal.undo(async (workload) => {
-      if (isSuspended(workload)) return;
-      const expected = {
-        mayFinish: false,
-        mustFinish: false,
-        unhealthySeconds: undefined,
-        maxRestarts: MAX_RESTARTS.updated,
-      };
-      const judge = new ProgressJudge({ ...expected, earlier: await this.restartCounts() });
-      const deadlineMs = clock.monotonicMs() + this.session.timeoutMs;
-      for (;;) {
-        const [live, pods] = await Promise.all([this.client.find(workload), this.client.pods()]);
-        const { stage, text } = judge.judge(live ?? workload, pods, clock.monotonicMs());
-        this.say(workload.metadata.name ?? '', text);
-        if (stage === 'done') return;
-        if (stage === 'failed' || clock.monotonicMs() > deadlineMs) break;
-        await clock.sleep(POLL_MS);
-      }
-      isHealthy = false;
-    });
-    return isHealthy;
-  }
-
   private awaitedBy({ dependencies }: Step): string[] {
     return dependencies
       .filter(
@@ -123,11 +91,11 @@ export class Rollout {
     const { client, report, timeoutMs } = this.session;
     switch (operation.type) {
       case 'apply':
-        return this.journal.apply(operation.object, operation.live);
+        return client.apply(operation.object);
       case 'patch':
         return client.patch(operation.object, operation.patch);
       case 'remove':
-        return operation.isFinal ? client.remove(operation.objects, timeoutMs) : this.journal.remove(operation.objects);
+        return client.remove(operation.objects, timeoutMs);
       case 'reapply': {
         const hasBegun = this.plan.steps.some(
           ({ name, workload }) => workload === operation.object && this.judges.has(name),

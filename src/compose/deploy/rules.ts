@@ -4,11 +4,14 @@
  * 1. No service is more exposed than its files say, not even between two operations.
  * 2. No data is deleted, and no service starts without its data, where Docker would keep it.
  * 3. No Job that has completed runs again, unless the user has changed or named it.
+ * 4. A restored copy starts nothing that shares data, devices or ports with its original.
  */
+import { switchOf } from '../../api/backups/workloads.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { Project } from '../read/project.js';
 import { objectName, VERSION_ANNOTATION } from '../translate/names.js';
+import { kindOf, sharingIn } from '../translate/restored-copy.js';
 import { identityOf, type Translation } from '../translate/translate.js';
 import { containersOf, hasCompleted, serviceOf, storageOf, templateOf } from './changes.js';
 import { lossText, reachesTrash, type Loss } from './container-data.js';
@@ -19,6 +22,7 @@ import type { Observed } from './observe.js';
 import { operationsOf, removedBy, type Plan } from './plan.js';
 import { statusesOf } from './progress.js';
 import { isClaim, isWorkload } from './project-client.js';
+import { sharingText } from './restored-copy.js';
 import { predecessorsOf } from './update-plan.js';
 import { isSameTemplate } from './versions.js';
 
@@ -132,7 +136,31 @@ const jobsRunOnce: Rule = (plan, { observed: { existing }, whole, rerun = [] }) 
       : [];
   });
 
-const RULES = [policiesOutlastPods, volumesStay, containerDataStays, hostPathsStay, noSecondWriter, jobsRunOnce];
+/** A patch can resume a Job that the restore has suspended, but gives no other workload its replicas back. */
+const copyStaysApart: Rule = (plan, { observed: { copy, existing } }) => {
+  if (!copy) return [];
+  const applied = operationsOf(plan).flatMap((one) => (one.type === 'apply' ? [one.object] : []));
+  const sharedBy = sharingIn(copy, [...existing, ...applied]);
+  return plan.steps.flatMap(({ workload, operations }) => {
+    const starts = operations.some((one) =>
+      one.type === 'apply'
+        ? isWorkload(one.object) && switchOf(kindOf(one.object), one.object) !== undefined
+        : one.type === 'patch' && one.object.kind === 'Job',
+    );
+    const shared = starts ? sharedBy(workload) : [];
+    return shared.length > 0 ? [sharingText(workload, shared)] : [];
+  });
+};
+
+const RULES = [
+  policiesOutlastPods,
+  volumesStay,
+  containerDataStays,
+  hostPathsStay,
+  noSecondWriter,
+  jobsRunOnce,
+  copyStaysApart,
+];
 
 export const refusalsOf: Rule = (plan, facts) => RULES.flatMap((rule) => rule(plan, facts));
 

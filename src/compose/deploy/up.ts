@@ -22,7 +22,7 @@ import { refuse } from './environment.js';
 import { check, execute, type Undo } from './execute.js';
 import { refuseUnfinished } from './import-marks.js';
 import { isReceiver } from './inspection.js';
-import { isSuspended, planStart } from './lifecycle-plan.js';
+import { isHeld, isSuspended, planStart } from './lifecycle-plan.js';
 import { withLock } from './lock.js';
 import { missingClaims, observe, observeSettled, type Observed } from './observe.js';
 import { dependenciesOf } from './one-off.js';
@@ -31,6 +31,7 @@ import { foreignWorkloads, orphanText, volumesIn } from './orphans.js';
 import { annotation, EMPTY_PLAN, type DataMove, type Plan } from './plan.js';
 import { isClaim, isWorkload } from './project-client.js';
 import { deployedImages, isAbout, partOf, resolveImages, servicesNamed, type Images, type Source } from './resolve.js';
+import { isLeftOut, leftOutText, sharingTexts } from './restored-copy.js';
 import { summaryOf } from './summary.js';
 import { planUpdate } from './update-plan.js';
 import { recordVersion } from './versions.js';
@@ -70,10 +71,19 @@ export interface UpRequest {
 const deployedAs = ({ workload }: ServicePlan, existing: readonly Stored[]) =>
   existing.filter((one) => isWorkload(one) && serviceOf(one) === serviceOf(workload));
 
-export function neededIn(whole: Translation, { services, deps }: Pick<UpRequest, 'services' | 'deps'>): ServicePlan[] {
+type Choice = Pick<UpRequest, 'services' | 'deps'>;
+
+function wantedIn(whole: Translation, { services, deps }: Choice): ServicePlan[] {
   const named = servicesNamed(whole, services);
   const implied = deps && services.length > 0 ? named.flatMap((one) => dependenciesOf(one, whole)) : [];
   return whole.services.filter((one) => named.includes(one) || implied.includes(one));
+}
+
+/** Throws if a restored copy cannot run a service that the user has named. */
+export function neededIn(whole: Translation, choice: Choice): ServicePlan[] {
+  const named = choice.services.length > 0 ? servicesNamed(whole, choice.services) : [];
+  refuse(sharingTexts(named));
+  return wantedIn(whole, choice).filter((one) => named.includes(one) || !isLeftOut(one));
 }
 
 const chosenIn = (whole: Translation, request: UpRequest, { existing }: Observed) =>
@@ -88,7 +98,9 @@ function scopeOf(
   moves: readonly DataMove[],
 ) {
   const { existing, machines } = observed;
-  const isRerun = (one: ServicePlan) => request.services.length > 0 && deployedAs(one, existing).some(hasCompleted);
+  const isRerun = (one: ServicePlan) =>
+    request.services.length > 0 &&
+    deployedAs(one, existing).some((live) => hasCompleted(live) || (one.shared !== undefined && isHeld(live)));
   const recreated = servicesNamed(whole, request.services)
     .filter((one) => request.recreate === 'always' || isRerun(one))
     .map(({ name }) => name);
@@ -197,9 +209,9 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
   const staying = translation.services
     .flatMap((one) => deployedAs(one, existing))
     .filter((one) => !changes.obsolete.includes(one));
-  const stopped = neededIn(whole, request)
-    .flatMap((one) => (chosen.includes(one) ? [] : deployedAs(one, existing)))
-    .filter(isSuspended);
+  const needed = neededIn(whole, request);
+  const leftOut = wantedIn(whole, request).filter((one) => !needed.includes(one));
+  const stopped = needed.flatMap((one) => (chosen.includes(one) ? [] : deployedAs(one, existing))).filter(isSuspended);
   const plan: Plan = {
     ...update,
     before: [...external.flatMap((one) => annotation(one, ORIGIN_ANNOTATION, mark)), ...update.before],
@@ -208,6 +220,7 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
     warnings: [
       ...trashed.map(({ service, paths }) => trashText({ service: service.name, paths })),
       ...foreign.map(orphanText),
+      ...leftOut.map((one) => `Warning: ${leftOutText(one)}`),
       ...update.warnings,
     ],
   };

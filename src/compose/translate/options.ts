@@ -1,4 +1,5 @@
 /** The translation's inputs besides the project's files: the command line, and the cluster's state. */
+import type { CopyRecord } from '../../api/backups/copy-record.js';
 import type { KubeObject, Stored } from '../../api/object.js';
 import type { ImageReport } from '../../api/skein/image-settings.js';
 import type { Node, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
@@ -35,6 +36,8 @@ export interface TranslateOptions {
   readonly namespace: string;
   /** If absent, that of a new project. */
   readonly exposure?: Exposure | undefined;
+  /** Present if the project was restored under a new name. */
+  readonly copy?: CopyRecord | undefined;
   readonly storageClass?: string | undefined;
   /**
    * Pushed images by the service that builds them. Without one, a service names its image's tag in the cluster's

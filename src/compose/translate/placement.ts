@@ -7,6 +7,7 @@
  * not do: it knows nothing of the others' volumes, and pods that cannot finish on a lost machine would hold the group
  * there. A group with paths of a machine is tied to that machine.
  */
+import { savedAround } from '../../api/backups/host-paths.js';
 import { compileRequirement } from '../../api/selectors/node.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
 import { child, entriesOf, itemsOf, textAt } from '../read/tree.js';
@@ -184,7 +185,9 @@ function tie(group: Group, machines: Machines, context: Context): Home[] {
       );
     for (const [path, mount] of hostPaths) {
       const left = former.filter((name) => !nodes.includes(name));
-      if (nodes.length === 0) mount.warnOfData(`${path} is a path on whichever machine runs the pod; ${ADVICE}`);
+      const claim = savedAround(path, context.options.copy?.paths ?? [])?.claim;
+      if (claim) mount.warnOfData(`in this copy, the files of ${path} are in the claim ${claim}`);
+      else if (nodes.length === 0) mount.warnOfData(`${path} is a path on whichever machine runs the pod; ${ADVICE}`);
       else if (left.length > 0)
         mount.warnOfData(`the service moves to ${nodes.join(', ')}, and ${path} stays behind on ${left.join(', ')}`);
       else mount.warnOfData(`${path} exists only on ${nodes.join(', ')}: it has no copy, and the service stays there`);

@@ -32,6 +32,7 @@ import { addPolicies } from './policies.js';
 import { addPorts } from './ports.js';
 import { addPrivileges, addProcessSettings, addResources } from './privileges.js';
 import { MAX_PROJECT_BYTES } from './project-files.js';
+import { separated } from './restored-copy.js';
 import { runOf } from './run.js';
 import { checkGuest, joinGuests, podDependencies } from './shared-pod.js';
 import { workloadOf } from './workload.js';
@@ -63,6 +64,8 @@ export interface ServicePlan {
   readonly unnamedPaths: readonly string[];
   /** Without a restart policy, Docker would leave the service stopped after a failure. */
   readonly hasRestartPolicy: boolean;
+  /** Present only in a restored copy: what the service would share with the original. */
+  readonly shared?: readonly string[];
 }
 
 export interface Translation {
@@ -275,9 +278,13 @@ export function translate(project: Project, files: Files, options: TranslateOpti
       return draft ? [planOf(membersOf(draft), draft, between)] : [];
     }).values(),
   ].flat();
+  const plans = separated(
+    planned.map(({ plan }) => plan),
+    context,
+  );
   warnOfDroppedClaims(
     context,
-    planned.map(({ plan }) => plan.workload),
+    plans.map(({ workload }) => workload),
   );
   skipUnused(root);
   refuse(reportLeftovers(root));
@@ -285,7 +292,7 @@ export function translate(project: Project, files: Files, options: TranslateOpti
   const overlapping = new Set(planned.filter(({ overlaps }) => overlaps).map(({ plan }) => plan.name));
   return {
     claims: claims.plans(namespace, project.name, overlapping),
-    services: planned.map(({ plan }) => plan),
+    services: plans,
     builds,
     homes,
     networks: sharedNetworksOf(all, context),

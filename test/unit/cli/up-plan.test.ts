@@ -7,10 +7,15 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import type { Manifest } from '../../../src/api/backups/catalog.js';
+import { planNamespace } from '../../../src/api/backups/namespace-plan.js';
 import * as kinds from '../../../src/api/resource.js';
+import { isNetworkLabel } from '../../../src/api/skein/compose-networks.js';
+import { STOPPED_CLASS } from '../../../src/api/skein/ingress-class.js';
 import { IMAGE_INSPECTED, INSPECT_IMAGE } from '../../../src/api/skein/image-settings.js';
 import { trashSource } from '../../../src/api/storage/trash.js';
 import { systemClock, type Clock } from '../../../src/base/clock.js';
+import { restorable } from '../../../src/compose/deploy/restorable.js';
 import { startCluster, type TestCluster } from '../../integration/apiserver/cluster.js';
 import type { Json } from '../compose/project.js';
 import { skein } from './terminal.js';
@@ -87,7 +92,7 @@ describe('the plan of a Compose command', function () {
     if (metadata.deletionTimestamp)
       return client.patch(kind, namespace, metadata.name, 'merge', { metadata: { finalizers: null } });
     if (kind === JOBS) {
-      if (workload.status?.succeeded) return undefined;
+      if (workload.status?.succeeded || spec.suspend) return undefined;
       history.push(`+${serviceOf(workload)}`);
       const conditions = ['SuccessCriteriaMet', 'Complete'].map((type) => ({ type, status: 'True' }));
       const time = metadata.creationTimestamp;
@@ -385,6 +390,140 @@ describe('the plan of a Compose command', function () {
     assert.deepEqual(history, ['-db', '+db']);
     write({ db: { ...db, image: 'db:2' }, web: { ...web, image: 'slow' } });
     assert.match((await cli('up --timeout 1m')).err, /not rolled back: the new version of db may have migrated/);
+  });
+
+  it('gives no volume two writers while it takes back an exchange of volumes', async () => {
+    const on = (volume: string) => ({ image: 'db', volumes: [`${volume}:/data`] });
+    const volumes = { one: {}, two: {} };
+    const mounted = async () =>
+      (await list(PODS)).flatMap(({ spec }) => spec.volumes?.[0].persistentVolumeClaim?.claimName ?? []);
+    write({ a: on('one'), b: on('two') }, volumes);
+    await must('up');
+    write({ a: on('two'), b: { ...on('one'), image: 'slow' } }, volumes);
+    const seen = new Set<string>();
+    meanwhile = async () => seen.add((await mounted()).join());
+    assert.match((await cli('up --timeout 2m --rollback')).err, /The update was rolled back\./);
+    assert.ok(seen.size > 1 && !seen.has('one,one') && !seen.has('two,two'), [...seen].join(' '));
+    write({ a: on('one'), b: on('two') }, volumes);
+    assert.equal((await cli('up --dry-run=server')).out, 'No changes.\n');
+  });
+
+  it('takes back the policies of services that a failed update has not reached', async () => {
+    const later = { ...web, depends_on: { db: { condition: 'service_healthy' } } };
+    const healthcheck = { test: 'true' };
+    write({ db: { image: 'db', healthcheck }, web: later });
+    await must('up --no-isolate');
+    const before = await names(kinds.NETWORKPOLICIES);
+    write({ db: { image: 'slow', healthcheck }, web: later, cache: { image: 'cache' } });
+    assert.match((await cli('up --isolate --timeout 1m')).err, /The update was rolled back\./);
+    assert.deepEqual([await names(kinds.NETWORKPOLICIES), await running()], [before, ['db', 'web']]);
+  });
+
+  describe('in a restored copy', () => {
+    const { SERVICES, INGRESSES, SECRETS, NAMESPACES, NETWORKPOLICIES } = kinds;
+    const SAVED = { node: 'h1', path: '/srv/db', claim: 'path-db', bytes: 1 };
+    const onPath = { image: 'db', volumes: ['/srv/db/rows:/data'] };
+
+    /** Restores the namespace under a new name, and goes on there. */
+    async function restore(...saved: object[]): Promise<void> {
+      const from = namespace;
+      const all = [...WORKLOADS, CLAIMS, CONFIGMAPS, SECRETS, SERVICES, INGRESSES, NETWORKPOLICIES];
+      const stored = await Promise.all(
+        all.map(async (kind) => (await list(kind)).map((object) => ({ ...kind, object }))),
+      );
+      await fresh();
+      const manifest = { volumes: [], paths: saved.map((one) => ({ ...one, namespace: from })) } as unknown as Manifest;
+      const { objects } = planNamespace(stored.flat(), manifest, 'r', { namespace: from, toNamespace: namespace });
+      for (const { resource, object, managers } of objects) {
+        const { metadata } = await cluster.client.create(resource, object);
+        await cluster.client.patch(resource, namespace, metadata.name, 'merge', {
+          metadata: { managedFields: managers },
+        });
+      }
+      await settle();
+    }
+    async function assertOnClaim(): Promise<void> {
+      const { spec } = (await list(PODS)).find((one) => serviceOf(one) === 'db');
+      assert.doesNotMatch(JSON.stringify(spec), /hostPath/);
+      assert.equal(spec.volumes[0].persistentVolumeClaim.claimName, SAVED.claim);
+      assert.equal(spec.containers[0].volumeMounts[0].subPath, 'rows');
+    }
+
+    it("mounts the claim in place of the original's path, whatever is done to the project", async () => {
+      write({ db: onPath });
+      await must('up');
+      await restore(SAVED);
+      assert.match(await must('up'), /the files of \/srv\/db\/rows are in the claim path-db/);
+      write({ db: { ...onPath, image: 'db:2' } });
+      for (const lines of [['up'], ['rollback'], ['down', 'up']]) {
+        for (const line of lines) await must(line);
+        await assertOnClaim();
+      }
+    });
+
+    it('starts nothing that it would share with the original, until it takes its place', async () => {
+      const sharing = {
+        path: { image: 'a', volumes: ['/srv/other:/data'] },
+        nfs: { image: 'a', volumes: ['nas:/data'] },
+        privileged: { image: 'a', privileged: true },
+        port: { image: 'a', ports: ['127.0.0.1:5432:5432'] },
+        network: { image: 'a', network_mode: 'host' },
+        client: { image: 'a', environment: { DB: `db.${namespace}.svc` } },
+      };
+      const volumes = { nas: { driver_opts: { type: 'nfs', o: 'addr=nas.test', device: ':/data' } } };
+      write({ db: onPath, ...sharing }, volumes);
+      await must('up');
+      await restore(SAVED);
+      write({ db: onPath, ...sharing, device: { image: 'a', devices: ['/dev/ttyUSB0'] } }, volumes);
+      const output = await must('up');
+      for (const name of [...Object.keys(sharing), 'device']) {
+        const refusal = `${name} is not started in this restored copy`;
+        assert.ok(output.includes(refusal), output);
+        assert.ok((await cli(`up ${name}`)).err.includes(refusal));
+      }
+      assert.match((await cli('run path')).err, /it shares the path \/srv\/other with the original/);
+      for (const line of ['stop', 'start', 'restart', 'down', 'up']) await must(line);
+      assert.deepEqual([...new Set(history)], ['+db', '-db']);
+
+      const [, record = '', key = ''] = /annotate configmap (\S+) (\S+)-$/m.exec(output) ?? [];
+      await cluster.client.patch(CONFIGMAPS, namespace, record, 'merge', {
+        metadata: { annotations: { [key]: null } },
+      });
+      assert.equal(await effectOf('up db path'), '+path');
+      await assertOnClaim();
+    });
+
+    it("takes none of the original's ports, host names and networks, also as the copy of a copy", async () => {
+      const ports = ['8080:80', '192.0.2.1:8081:80'];
+      write({ web: { image: 'web', network_mode: 'bridge', ports, 'x-skein': { host: 'shop.test', port: 80 } } });
+      await must('up');
+      await restore();
+      await restore();
+      await must('down');
+      await must('up');
+      assert.doesNotMatch(JSON.stringify((await list(SERVICES)).map(({ spec }) => spec)), /LoadBalancer|192\.0/);
+      assert.deepEqual(
+        (await list(INGRESSES)).map(({ spec }) => spec.ingressClassName),
+        [STOPPED_CLASS],
+      );
+      const { metadata } = await cluster.client.get(NAMESPACES, '', namespace);
+      assert.deepEqual(Object.keys(metadata.labels ?? {}).filter(isNetworkLabel), []);
+    });
+
+    it('runs a Job only if it is named, and shares nothing', async () => {
+      write({ job, unfinished: job, dump: { ...job, volumes: ['/srv/dumps:/dumps'] } });
+      await must('up');
+      for (const one of (await list(JOBS)).filter((made) => serviceOf(made) !== 'job')) {
+        await cluster.client.delete(JOBS, namespace, one.metadata.name, { propagationPolicy: 'Background' });
+        const again = restorable(one);
+        await cluster.client.create<Json>(JOBS, { ...again, metadata: { ...again.metadata, namespace } });
+      }
+      await restore();
+      assert.match(await must('up'), /job is not run in this restored copy/);
+      assert.match((await cli('restart dump')).err, /dump is not started in this restored copy/);
+      assert.deepEqual(history, []);
+      assert.equal(await effectOf('up job unfinished'), '+job +unfinished');
+    });
   });
 
   it('gives a restarted service its edited files, and names the edits that need up', async () => {
