@@ -15,7 +15,7 @@ import { keyOf, MINUTE_MS, problem, timeOf, type Problem, type World } from './p
 
 const CLAIM = 'PersistentVolumeClaim';
 const TRASH = 'Run `skein volume trash list`, and restore what is needed.';
-const DESCRIBE = 'The Events of the claim say what to do.';
+const DESCRIBE = "Do what the claim's last Event says.";
 const PROTECTION = 'Run `skein status` in both clusters.';
 
 /** The notices, by the kind of the object and the reason of the Event. */
@@ -27,9 +27,19 @@ export const NOTICES = new Map<string, readonly [rule: string, summary: string, 
   [`${CLAIM}/VolumeDataOutdated`, ['VolumeDataOutdated', 'has outdated data', DESCRIBE]],
   [`${CLAIM}/VolumeRolledBack`, ['VolumeRolledBack', 'was replaced by a newer copy', 'Check its data.']],
   ['Node/VolumeSetAside', ['DataSetAside', 'has set data aside', TRASH]],
-  ['Node/VolumeTrashAtRisk', ['TrashAtRisk', 'is about to erase data in its trash', TRASH]],
+  [
+    'Node/VolumeTrashAtRisk',
+    ['TrashAtRisk', 'is about to erase data in its trash', `Free space in its volume pool. ${TRASH}`],
+  ],
   ['Node/VolumePoolReadOnly', ['VolumePoolReadOnly', 'has a read-only volume pool', 'Free space on its disk.']],
-  ['Node/VolumePoolErrors', ['VolumePoolErrors', 'has disk errors in its volume pool', 'Check its disk.']],
+  [
+    'Node/VolumePoolErrors',
+    [
+      'VolumePoolErrors',
+      'has disk errors in its volume pool',
+      'Check its disk, and purge damaged copies from its trash, or each scrub finds them again.',
+    ],
+  ],
   ['Protection/FailedOver', ['NamespaceFailedOver', 'failed over to this cluster', PROTECTION]],
   ['Protection/Forced', ['NamespaceFailedOver', 'was forced to this cluster', PROTECTION]],
   ['Protection/Superseded', ['NamespaceFailedOver', 'was taken over by the other cluster', PROTECTION]],
@@ -62,6 +72,10 @@ const RETURNED =
 /** The name of an Event can be any text, which must not get into a command. */
 const dismissal = ({ metadata: { namespace, name = '' } }: Event) =>
   dns1123Subdomain(name).length > 0 ? '' : ` Then dismiss this with \`kubectl -n ${namespace} delete event ${name}\`.`;
+
+/** Such an Event is longer than a cause may be, and ends with its command. */
+const fullText = ({ metadata: { namespace }, involvedObject: { name = '' } }: Event) =>
+  dns1123Subdomain(name).length > 0 ? '' : ` \`kubectl -n ${namespace} describe pvc ${name}\` shows all of it.`;
 
 /** A user can create an Event that claims to be about another namespace. Those of the cluster are in `default`. */
 const isOwnWarning = ({ type, metadata, involvedObject }: Partial<Event>) =>
@@ -101,7 +115,7 @@ function allNotices(world: World): Problem[] {
         group: 'events',
         summary: 'has a disk that is filling up',
         cause: 'Deleting unused images did not free enough space.',
-        remedy: 'Remove what is not needed from the disk, or enlarge it, before pods are evicted.',
+        remedy: `Remove what is not needed from the disk, or enlarge it, before pods are evicted.${dismissal(event)}`,
         message,
         severity: 'warning',
       });
@@ -118,7 +132,7 @@ function allNotices(world: World): Problem[] {
       severity: isPast || isBack ? 'warning' : 'critical',
       summary,
       cause: isBack ? RETURNED : message,
-      remedy: `${remedy}${dismissal(event)}`,
+      remedy: `${remedy}${remedy === DESCRIBE ? fullText(event) : ''}${dismissal(event)}`,
       sinceMs: lastSeenMs(event),
       key: keyOf(rule, { kind: 'Event', namespace, name: occurrence }),
       group: namespace ? `volumes/${namespace}` : 'events',

@@ -27,7 +27,7 @@ function problemsOf(source: string, { previews }: GitSettings, status: GitStatus
       severity: previews ? 'warning' : 'critical',
       summary: `${result === 'Held' ? 'holds back' : 'failed to deploy'} commit ${shortCommit(commit)}`,
       cause: message,
-      remedy: `See skein git logs ${source}. Push a fix, or run skein git sync ${source}${result === 'Held' ? ' --accept' : ''}.`,
+      remedy: `See \`skein git logs ${source}\`. Push a fix, or run \`skein git sync ${source}${result === 'Held' ? ' --accept' : ''}\`.`,
       sinceMs,
       // The runner does not try again, so waiting would not help.
       afterMs: 0,
@@ -43,7 +43,7 @@ function problemsOf(source: string, { previews }: GitSettings, status: GitStatus
         severity: failure.reason === 'Unreachable' ? 'warning' : 'critical',
         summary: 'cannot read its repository',
         cause: failure.message,
-        remedy: `Its applications keep running. Fix the repository, or change the settings with skein git add ${source}.`,
+        remedy: `Its applications keep running. Fix the repository, or change the settings with \`skein git add ${source}\`.`,
         sinceMs: failure.sinceMs,
       }),
     );
@@ -56,7 +56,7 @@ function problemsOf(source: string, { previews }: GitSettings, status: GitStatus
         severity: 'warning',
         summary: previews ? 'has no free slot for a preview' : 'has projects that are not admitted',
         cause: `It does not deploy ${someOf(skipped, 5)}.`,
-        remedy: `Run skein git add ${source}${previews ? ' with more --slots, or delete a branch' : ' to admit them'}.`,
+        remedy: `Run \`skein git add ${source}\`${previews ? ' with more --slots, or delete a branch' : ' to admit them'}.`,
       }),
     );
   }

@@ -2,6 +2,7 @@
 import { CLUSTER, problem, type Diagnosis, type Problem } from './problem.js';
 
 const QUOTA_REMEDY = 'Delete objects, or give that peer more memory or a higher `storeQuotaMegabytes`.';
+const UPGRADE = 'Run `skein upgrade RELEASE`, or install the new release on the peers that lack it.';
 
 export const RULES = {
   StoreFull: {
@@ -18,7 +19,7 @@ export const RULES = {
   },
   PodRangeOverlap: {
     summary: "has a pod range that overlaps a machine's network",
-    remedy: 'Move one of the two ranges.',
+    remedy: 'Give those machines an address outside that range. The pod range of a cluster cannot be changed.',
   },
   PeerUnconnected: { summary: 'has peers without a connection', remedy: 'Open the peer port (7443) between them.' },
   PeerRefused: {
@@ -33,12 +34,12 @@ export const RULES = {
   },
   NodeNameTaken: {
     summary: 'has two machines with one name',
-    remedy: 'Remove one of them, or join it under another name.',
+    remedy: 'Restart the one that is no node with another `--name`, or remove one of them.',
   },
   SafeMode: { summary: 'has a peer in safe mode', remedy: 'Restart it without `--safe-mode` after the repair.' },
   WorkQuarantined: { summary: 'skips quarantined work', remedy: 'Change or delete the object.', isSilent: true },
-  FeatureIgnored: { summary: 'uses a feature that some peers lack', remedy: 'Run `skein upgrade`.' },
-  WorkersUnrestricted: { summary: 'does not restrict its workers', remedy: 'Run `skein upgrade`.' },
+  FeatureIgnored: { summary: 'uses a feature that some peers lack', remedy: UPGRADE },
+  WorkersUnrestricted: { summary: 'does not restrict its workers', remedy: UPGRADE },
   RotationIncomplete: { summary: 'has not replaced its keys everywhere', remedy: 'See `skein rotate --status`.' },
   RebootPending: {
     summary: 'has machines to reboot',
@@ -47,7 +48,8 @@ export const RULES = {
   },
   ShutdownUnsafe: {
     summary: 'has a machine without an orderly shutdown',
-    remedy: 'Read the log of its agent, and drain it before the next shutdown.',
+    remedy:
+      'Find the cause in the log of its agent and remove it, or drain the machine before each shutdown. Then restart the agent, which checks again.',
   },
   FederationDegraded: {
     summary: 'has a link or a protected namespace that does not work',

@@ -41,10 +41,14 @@ interface Seen {
 /** A container's annotation: the ids of the images that it mounts. */
 export const IMAGE_VOLUMES_NOTE = 'skein.dev/image-volumes';
 
+/** A collection that failed is repeated this soon, so that its report ends with its cause. */
+const RETRY_MS = 30_000;
+
 export class ImageCollector implements Service {
   readonly name = 'images/collector';
   private readonly seen = new Map<string, Seen>();
   private cancel: Cancel | undefined;
+  private cancelRetry: Cancel | undefined;
   private running: Promise<number> | undefined;
 
   constructor(
@@ -60,6 +64,7 @@ export class ImageCollector implements Service {
   async stop(): Promise<void> {
     this.cancel?.();
     await this.running?.catch(() => undefined);
+    this.cancelRetry?.();
   }
 
   /** Looks at the disk and removes what is too much. */
@@ -87,6 +92,7 @@ export class ImageCollector implements Service {
 
   private async quietly(): Promise<void> {
     if (this.running) return;
+    this.cancelRetry?.();
     this.running = this.collect().then(
       () => {
         this.deps.faults?.set('ImageCollectionFailing', undefined);
@@ -95,6 +101,7 @@ export class ImageCollector implements Service {
       (error: unknown) => {
         this.deps.log.warn('image garbage collection failed', { error: errorText(error) });
         this.deps.faults?.set('ImageCollectionFailing', errorText(error));
+        this.cancelRetry = this.deps.clock.timer(RETRY_MS, () => void this.quietly());
         return 0;
       },
     );

@@ -221,7 +221,8 @@ export class NodeRegistration implements Service {
       problem = `container runtime is down: ${errorText(error)}`;
       return undefined;
     });
-    const images = version === undefined ? [] : await runtime.listImages();
+    // The image collector reports this failure, and needs the status for that.
+    const images = version === undefined ? [] : await runtime.listImages().catch(() => []);
     // Quantities are in the API's canonical form: a status that reads differently there would be written at every
     // check.
     const capacity = (cpuMilli: number, memoryBytes: number, storageBytes: number) => ({
