@@ -7,6 +7,7 @@
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { COPIES_LABEL } from '../../../src/api/workers/nodes.js';
 import { Cluster } from '../../e2e/harness/cluster.js';
 import { must } from '../../e2e/harness/command.js';
 import { archiveIn, RELEASE } from '../../release/install/release.js';
@@ -72,6 +73,8 @@ export class VmMachine implements Machine {
     );
     await cluster.startAgents(limitMs);
     await guest.must(`sh install.sh --address ${address} --join '${await this.standby.createToken('--worker')}'`);
+    // Without copies, the volumes could not come back after a failover.
+    await cluster.kubectlMust(1, ['label', 'node', this.node, `${COPIES_LABEL}=true`]);
   }
 
   async restartAgent(): Promise<void> {
