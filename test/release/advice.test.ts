@@ -1,7 +1,8 @@
 /**
  * Advice is true. Each case provokes a problem on real hosts, checks that the real cause is named, carries out the
  * printed fix, and waits until no problem is left. The suites mostly wait, so they run side by side, each on hosts of its
- * own. `SKEIN_ADVICE=machines,paths` selects some.
+ * own. `SKEIN_ADVICE=machines,paths` selects some. `scripts/release-check advice` provides the ufw and the old release
+ * that `publishing` and `membership` need.
  */
 import assert from 'node:assert/strict';
 import { chmod, mkdir, mkdtemp, readdir, rm, symlink } from 'node:fs/promises';
@@ -25,13 +26,15 @@ async function linkPrograms(bin: string): Promise<void> {
 }
 
 /** Starts a suite's own cluster. */
-async function open(site: Site, { hosts, peers = hosts }: Suite): Promise<void> {
+async function open(site: Site, { hosts, peers = hosts, env, prepare }: Suite): Promise<void> {
   const { cluster, folder } = site;
   const first = cluster.agent(1);
   // HAProxy starts itself again as another user.
   await chmod(folder, 0o755);
   await linkPrograms(join(folder, 'bin'));
   first.env['PATH'] = join(folder, 'bin');
+  for (const agent of cluster.agents) Object.assign(agent.env, env);
+  if (prepare) await site.act(prepare);
   await first.start();
   await cluster.ready(1, PATIENCE_MS);
   await defaultsExist(await cluster.api(1), PATIENCE_MS);
@@ -57,7 +60,7 @@ function begin(site: Site, suite: Suite): Promise<void>[] {
 }
 
 describe('the advice holds', function () {
-  this.timeout(3 * PATIENCE_MS);
+  this.timeout(5 * PATIENCE_MS);
   const names = process.env['SKEIN_ADVICE']?.split(',') ?? Object.keys(SUITES);
   const suites = new Map(names.map((name) => [name, SUITES[name] ?? assert.fail(`there is no suite ${name}`)]));
   const sites: Site[] = [];
@@ -66,6 +69,7 @@ describe('the advice holds', function () {
   after(async function () {
     for (const { cluster } of sites) await cluster.killAgents();
     await whole.close();
+    for (const cleanUp of sites.flatMap(({ cleanUps }) => cleanUps)) await cleanUp();
     for (const { backups, folder } of sites) await backups.stop().then(() => rm(folder, { recursive: true }));
     if (this.test?.parent?.tests.some((test) => test.isFailed())) console.log(`The logs are in ${whole.logDir}.`);
     else await whole.forgetLogs();

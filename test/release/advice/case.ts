@@ -11,6 +11,8 @@ export interface Case {
   readonly expect: Readonly<Record<string, readonly [cause: RegExp, remedy: RegExp]>>;
   /** In a script, `printed WORDS` runs the commands of the problems that begin with these words. */
   readonly fix: Act;
+  /** How long the problem may take to begin, and to end, if that is longer than usual. */
+  readonly patienceMs?: number;
 }
 
 export interface Suite {
@@ -19,6 +21,10 @@ export interface Suite {
   readonly peers?: number;
   /** The cases run at once, each in a namespace of its own. */
   readonly isParallel?: true;
+  /** Variables for all of its agents. */
+  readonly env?: Readonly<Record<string, string>>;
+  /** Runs before the agents start. */
+  readonly prepare?: Act;
   readonly cases: readonly Case[];
 }
 
@@ -32,6 +38,37 @@ export const restart =
   (host: number, ...flags: string[]): Act =>
   (site) =>
     site.restart(host, ...flags);
+
+export const sees =
+  (expected: Case['expect']): Act =>
+  (site) =>
+    site.sees(expected);
+
+export const lab =
+  (command: string, host: number, ...args: readonly (string | number)[]): Act =>
+  ({ cluster }) =>
+    cluster.lab.run(command, host, ...args);
+
+export const on =
+  (host: number, text: string): Act =>
+  (site) =>
+    site.shell(text, host);
+export const switchOff =
+  (host: number): Act =>
+  ({ cluster }) =>
+    Promise.all([cluster.agent(host).kill(), cluster.lab.run('kill', host)]);
+export const switchOn = (host: number): Act => inTurn(lab('start', host), restart(host));
+export const join =
+  (host: number, ...role: string[]): Act =>
+  async ({ cluster }) =>
+    cluster.agent(host).start(...role, '--join', await cluster.agent(1).createToken(...role));
+export const hasPeers =
+  (count: number): Act =>
+  (site) =>
+    site.until('the peers', async () => {
+      const { view, registered } = await (await site.cluster.api(1)).get('/skein/v1/status');
+      return view.voters.length === count && registered.length === count;
+    });
 
 export const apply = (apiVersion: string, kind: string, spec: object): string =>
   `kubectl apply -f - <<'END'\n${JSON.stringify({ apiVersion, kind, metadata: { name: 'app' }, spec })}\nEND\n`;

@@ -13,5 +13,6 @@ export class LabPart extends Lab {
   override dataDir = (host: number): string => this.whole.dataDir(this.offset + host);
   override dockerHost = (host: number): string => this.whole.dockerHost(this.offset + host);
   override commandOn: Lab['commandOn'] = (host, argv) => this.whole.commandOn(this.offset + Number(host), argv);
-  override run: Lab['run'] = (...[command = '', host]) => this.whole.run(command, this.offset + Number(host));
+  override run: Lab['run'] = (...[command = '', host, ...rest]) =>
+    this.whole.run(command, this.offset + Number(host), ...rest);
 }

@@ -1,26 +1,19 @@
 /** Machines that stop, die, or cannot reach each other. */
-import { app, claim, inTurn, MOUNT, ON_CLAIM, restart, script, type Act, type Suite } from './case.js';
-
-const on =
-  (host: number, text: string): Act =>
-  (site) =>
-    site.shell(text, host);
-const switchOff =
-  (host: number): Act =>
-  ({ cluster }) =>
-    Promise.all([cluster.agent(host).kill(), cluster.lab.run('kill', host)]);
-const switchOn = (host: number) => inTurn(({ cluster }) => cluster.lab.run('start', host), restart(host));
-const join =
-  (host: number, ...role: string[]): Act =>
-  async ({ cluster }) =>
-    cluster.agent(host).start(...role, '--join', await cluster.agent(1).createToken(...role));
-const hasPeers =
-  (count: number): Act =>
-  (site) =>
-    site.until('the peers', async () => {
-      const { view, registered } = await (await site.cluster.api(1)).get('/skein/v1/status');
-      return view.voters.length === count && registered.length === count;
-    });
+import {
+  app,
+  claim,
+  hasPeers,
+  inTurn,
+  join,
+  MOUNT,
+  on,
+  ON_CLAIM,
+  restart,
+  script,
+  switchOff,
+  switchOn,
+  type Suite,
+} from './case.js';
 
 const WRITER = { ...MOUNT, ...script('while :; do date >>/data/log; sync /data/log; sleep 1; done') };
 const COPIED = 'kubectl wait pvc/app --for condition=skein.dev/Copied --timeout 5m';

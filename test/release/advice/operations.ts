@@ -153,6 +153,33 @@ export const maintenance: Suite = {
       fix: restart(1),
     },
     {
+      when: 'an agent that was started by hand has a reboot window',
+      // No reboot is asked for, and the agent finds no systemctl.
+      provoke: inTurn('rm -f bin/systemctl', (site) =>
+        site.restart(1, ...rebootFlags(site.folder), '--reboot-command', 'systemctl reboot'),
+      ),
+      expect: { NodeRebootWindowIgnored: [/not the service.*set rebootCommand/, /Remove the cause/] },
+      fix: (site) => site.restart(1, ...rebootFlags(site.folder)),
+    },
+    {
+      when: 'an agent is killed in the middle of a shutdown',
+      provoke: inTurn(
+        app({}, { terminationGracePeriodSeconds: 30 }) + ROLLED_OUT,
+        async (site) => {
+          const agent = site.cluster.agent(1);
+          const ended = agent.shutDown();
+          await site.until(
+            'the shutdown',
+            async () => !(await site.cluster.nodeIsReady(await site.cluster.api(1), 'h1')),
+          );
+          await Promise.all([agent.kill(), ended]);
+        },
+        restart(1),
+      ),
+      expect: { ShutdownUnsafe: [/h1: the last shutdown was incomplete: the agent was killed/, /restart the agent/] },
+      fix: restart(1),
+    },
+    {
       when: 'a pod floods its log',
       provoke: app(script('while :; do yes $(seq 300) | head -c 1500000; sleep 1; done')),
       expect: { NodeLogFlood: [/Pod default\/app-/, /print less/] },

@@ -1,6 +1,7 @@
 /** A user's shell on a lab of real hosts, and the course of one case. */
 import assert from 'node:assert/strict';
 import { PROBLEMS_PATH, type Problem } from '../../../src/api/problems/problem.js';
+import { PRESSURE_CAUSES } from '../../../src/api/problems/shortages.js';
 import type { BackupServer } from '../../e2e/harness/backup-servers.js';
 import type { Cluster } from '../../e2e/harness/cluster.js';
 import { commandLine, MAIN } from '../../e2e/harness/program.js';
@@ -28,7 +29,14 @@ unserve() { kill "$(cat "$1.pid")"; rm "$1.pid"; }
 
 const textOf = ({ rule, title, cause, message = '' }: Problem) => `${rule}: ${title}. ${cause} ${message}`;
 
+/** A shortage that causes a pressure is shown under that name, with its own cause and remedy. */
+const isOf = ({ rule }: Problem, wanted: string) =>
+  rule === wanted || PRESSURE_CAUSES.get(rule.replace('Node', ''))?.some((one) => `Node${one}` === wanted);
+
 export class Site {
+  /** These run when the hosts are gone. */
+  readonly cleanUps: (() => unknown)[] = [];
+  private patienceMs = PATIENCE_MS;
   private shown: readonly Problem[] = [];
 
   /** With `namespace`, only its problems are seen. */
@@ -67,7 +75,7 @@ export class Site {
   }
 
   async until<T>(what: string, probe: () => T | Promise<T>) {
-    return (await eventually(what, PATIENCE_MS, probe, { pollMs: 1_000 })).value;
+    return (await eventually(what, this.patienceMs, probe, { pollMs: 1_000 })).value;
   }
 
   /** Waits for these problems. Their commands are then those of `printed`. */
@@ -75,7 +83,7 @@ export class Site {
     await this.until('the problem', async () => {
       const all = await this.problems();
       this.shown = Object.entries(expected).flatMap(([rule, [cause, remedy]]) => {
-        const found = all.filter((one) => one.rule === rule && cause.test(textOf(one)) && remedy.test(one.remedy));
+        const found = all.filter((one) => isOf(one, rule) && cause.test(textOf(one)) && remedy.test(one.remedy));
         assert.ok(
           found.length > 0,
           `${rule} is not among:\n${all.map((one) => `${textOf(one)} ${one.remedy}`).join('\n')}`,
@@ -87,7 +95,8 @@ export class Site {
     for (const one of this.shown) console.log(`      ${textOf(one)}\n        Fix: ${one.remedy}`);
   }
 
-  async carryOut({ provoke, expect, fix }: Case): Promise<void> {
+  async carryOut({ provoke, expect, fix, patienceMs = PATIENCE_MS }: Case): Promise<void> {
+    this.patienceMs = patienceMs;
     if (this.namespace) await this.shell(`kubectl create namespace ${this.namespace}`);
     await this.act(provoke);
     // The later cases need the fix even if the problem was not shown.

@@ -1,7 +1,12 @@
 import type { Suite } from './case.js';
+import { injected } from './injected.js';
 import { machines, paths } from './machines.js';
+import { membership } from './membership.js';
 import { networking } from './networking.js';
 import { maintenance, operations } from './operations.js';
+import { publishing } from './publishing.js';
+import { disks, pressure } from './shortages.js';
+import { volumes } from './volumes.js';
 import { workloads } from './workloads.js';
 
 export const SUITES: Readonly<Record<string, Suite>> = {
@@ -11,4 +16,10 @@ export const SUITES: Readonly<Record<string, Suite>> = {
   maintenance,
   machines,
   paths,
+  membership,
+  publishing,
+  pressure,
+  disks,
+  volumes,
+  injected,
 };

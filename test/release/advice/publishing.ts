@@ -1,0 +1,60 @@
+/** Deployments from Git, and published ports behind a real ufw. */
+import { composeFile, IMAGE } from '../../e2e/harness/git.js';
+import { GitServer, type Changes, type Clone } from '../../e2e/harness/git-server.js';
+import { app, inTurn, restart, ROLLED_OUT, type Act, type Suite } from './case.js';
+
+const server = new GitServer();
+let clone: Clone;
+const push =
+  (changes: Changes): Act =>
+  () =>
+    clone.push(changes);
+const project = (more = {}) =>
+  composeFile({ web: { image: IMAGE, command: 'sleep 9999', stop_grace_period: '0s', ...more } });
+
+export const publishing: Suite = {
+  hosts: 1,
+  async prepare({ cluster, cleanUps }) {
+    await server.start(cluster.lab.address(1).replace(/\d+$/, '254'));
+    cleanUps.push(() => server.stop());
+    clone = await server.create('home');
+  },
+  cases: [
+    {
+      when: 'a pushed file has a mistake',
+      provoke: inTurn(
+        push({ 'stacks/shop/compose.yaml': project() }),
+        (site) => site.shell(`skein git add home ${server.flags('home').join(' ')} --path 'stacks/*' --interval 5s`),
+        push({ 'stacks/shop/compose.yaml': project({ depends_on: ['missing'] }) }),
+      ),
+      expect: { GitDeploymentFailed: [/compose\.yaml.*missing/, /Push a fix/] },
+      fix: inTurn("printed 'skein git logs' | grep missing", push({ 'stacks/shop/compose.yaml': project() })),
+    },
+    {
+      when: 'a new project is pushed',
+      provoke: push({ 'stacks/wiki/compose.yaml': project() }),
+      expect: { GitSourceIncomplete: [/does not deploy \S*wiki/, /to admit them/] },
+      fix: 'printed skein; command kubectl -n wiki rollout status deployment/web',
+    },
+    {
+      when: 'the repository is renamed',
+      provoke: (site) => site.shell(`mv ${server.file('team')}/{home,house}.git`),
+      expect: { GitSourceUnreadable: [/404|not found|no such repo/i, /change the settings/] },
+      fix: (site) => site.shell(`printed skein '${server.flags('house').join(' ')}'`),
+    },
+    {
+      when: 'a port is published that ufw closes',
+      provoke: `skein git remove home --yes; ${app()}${ROLLED_OUT}
+        ufw allow 6443,7443,10250/tcp; ufw allow 8472/udp; ufw --force enable
+        kubectl expose deployment app --port 5432 --type LoadBalancer`,
+      expect: { NodeFirewallBypassed: [/open despite ufw: 5432\/tcp \(default\/app/, /`hostFirewall: enforce`/] },
+      fix: restart(1, '--host-firewall', 'enforce'),
+    },
+    {
+      when: "nftables is missing for the firewall's rules",
+      provoke: 'uninstall nft; ufw allow 5432/tcp',
+      expect: { NodeFirewallUnenforced: [/nft/, /Install nftables/] },
+      fix: 'reinstall nft',
+    },
+  ],
+};
