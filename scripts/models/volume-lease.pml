@@ -27,7 +27,7 @@
  *
  * DATA has contents, snapshots, lineages, late copies and a restored disk image, but no time: any node may take over at any
  * moment, and the former holder may go on writing. It asserts that a new term starts from all data that the Lease promised, that
- * a restored disk does not win against a newer copy, and that a copy replaces only data that it contains or that is in the trash.
+ * a restored disk first offers the volume to newer copies, and that a copy replaces only data that it contains or that is in the trash.
  *
  * check: pass -DDATA -DNODES=3
  * check: pass -DDATA -DNODES=2 -DROLLBACK
@@ -38,8 +38,8 @@
  * check: fail -DDATA -DNODES=2 -DROLLBACK -DNO_HEAD      the holder does not compare its disk with the head
  * check: fail -DDATA -DNODES=2 -DROLLBACK -DSEND_FIRST   a snapshot is sent before the Lease records it
  *
- * Not modelled: clock drift, deleted Nodes and Leases, forced peer removal, memory images, older releases, a read-only pool, and a
- * copy that is unreachable while a restored disk asks for it.
+ * Not modelled: clock drift, deleted Nodes and Leases, forced peer removal, memory images, older releases, and a read-only pool.
+ * Groups are in volume-group.pml.
  */
 #define NOBODY 9
 
@@ -258,7 +258,7 @@ byte tenure[NODES];
 
 /* The Lease. */
 byte holder = 0, term = 1, least;
-bool released;
+bool released, outdated;
 byte lineage[MAX_TERM + 1];
 
 /* The copy in transit, which may arrive at any node at any later time. */
@@ -271,7 +271,7 @@ Disk image;
 byte imageOf = NOBODY;
 bool restored;
 #endif
-hidden byte k, head, best, dropped, isAncestor;
+hidden byte k, head, dropped, isAncestor;
 
 #define me disk[_pid]
 #define IS_HOLDER (holder == _pid && !released && tenure[_pid] == term)
@@ -315,7 +315,7 @@ inline accept(number, data) {
 /* `WriteLeases.take` and `continued`. */
 inline beginTerm() {
   assert(CONTAINS(me.volume, promised));
-  term++; holder = _pid; released = false; tenure[_pid] = term;
+  term++; holder = _pid; released = false; outdated = false; tenure[_pid] = term;
   for (k : 0 .. MAX_TERM) {
     if
     :: k == term -> me.lineage[k] = NUMBER(term, 0)
@@ -365,25 +365,20 @@ end:
        least = (released -> me.snapshot : NUMBER(term + 1, 0));
 #endif
        restoreVolume(); beginTerm(); promised = me.volume }
-  /* The node that the Lease names comes back: `planReturn` and `LocalReplica.catchUp`. */
+  /* The node that the Lease names comes back: `planReturn`. A disk that lacks the head releases it: `rolledBackLease`. */
   :: d_step { holder == _pid && tenure[_pid] == 0 && term < MAX_TERM && (me.hasVolume || me.snapshot != 0) ->
        head = (COUNT(least) > 0 -> least : 0);
 #ifndef NO_HEAD
        for (k : 1 .. MAX_TERM) { head = (COUNT(lineage[k]) > 0 && lineage[k] > head -> lineage[k] : head) }
 #endif
-       best = _pid;
-       for (k : 0 .. NODES - 1) { best = (DESCENDS(disk[k].snapshot) && disk[k].snapshot > disk[best].snapshot -> k : best) }
        if
-       :: me.snapshot < head && best != _pid -> accept(disk[best].snapshot, disk[best].snapshotData)
-       :: else
-       fi;
-       if
-       :: me.snapshot >= head || me.snapshot >= least ->
+       :: me.snapshot < head && !outdated -> outdated = true; released = false; least = (least > head -> head : least)
+       :: me.snapshot >= head || outdated && me.snapshot >= least ->
           if
           :: !me.hasVolume -> restoreVolume()
           :: else
           fi;
-          for (k : 0 .. NODES - 1) { assert(!DESCENDS(disk[k].snapshot) || CONTAINS(me.volume, disk[k].snapshotData)) }
+          for (k : 0 .. NODES - 1) { assert(outdated || !DESCENDS(disk[k].snapshot) || CONTAINS(me.volume, disk[k].snapshotData)) }
           beginTerm()
        :: else
        fi;

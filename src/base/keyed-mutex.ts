@@ -12,4 +12,9 @@ export class KeyedMutex {
       if (this.last.get(key) === mine) this.last.delete(key);
     }
   }
+
+  /** Takes the keys in their sorted order, so that two callers never wait for each other. */
+  takeAll<T>(keys: readonly string[], work: () => Promise<T>): Promise<T> {
+    return [...new Set(keys)].sort().reduceRight((inner, key) => () => this.take(key, inner), work)();
+  }
 }

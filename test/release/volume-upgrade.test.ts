@@ -1,8 +1,9 @@
 /**
- * PostgreSQL on a replicated volume, through a rolling upgrade from the previous release and a rollback to it. Run by
+ * PostgreSQL on one replicated volume and on two, through a rolling upgrade from the previous release and a rollback. Run by
  * `scripts/release-check upgrade`, which names that release's main module in SKEIN_PREVIOUS_PROGRAM.
  */
 import assert from 'node:assert/strict';
+import { markOf } from '../../src/api/storage/lease-notes.js';
 import { isQuiet } from '../../src/node/volumes/replicated/lease-plan.js';
 import { postgres } from '../chaos/postgres.js';
 import type { Json } from '../e2e/harness/api.js';
@@ -16,8 +17,21 @@ const NAMESPACE = '/api/v1/namespaces/default';
 const HOSTS = [1, 2, 3];
 const until = waiter(120_000, { pollMs: 200 });
 
-describe('a database in a cluster of two releases', function () {
-  this.timeout(900_000);
+/** Moves the write-ahead log to a claim of its own. */
+const withLogClaim = (manifest: string) =>
+  manifest
+    .replace('$run initdb', () => 'rm -rf /wal/pg && install -d -o postgres /wal/pg && $run initdb -X /wal/pg')
+    .replace('mountPath: /data }', '$&, { name: wal, mountPath: /wal }') +
+  manifest.slice(manifest.indexOf('    - metadata: { name: data }')).replace('name: data', 'name: wal');
+
+for (const claims of [1, 2]) {
+  describe(`a database with ${claims === 1 ? 'one claim' : 'two claims'} in a cluster of two releases`, function () {
+    this.timeout(900_000);
+    upgradeAndRollBack(claims);
+  });
+}
+
+function upgradeAndRollBack(claims: number): void {
   const cluster = useCluster(3, { agents: false, env: { SKEIN_VOLUME_GIGABYTES: '4' } });
   const acknowledged: number[] = [];
   /** Clients go through a host whose agent runs. */
@@ -28,10 +42,12 @@ describe('a database in a cluster of two releases', function () {
   const place = () => ({ address: cluster.agent(safe).address, port });
   const pod = () => get(`${NAMESPACE}/pods/db-0`);
   const writer = async () => Number((await pod()).spec.nodeName.slice(1));
-  const lease = async () =>
-    (await get('/apis/coordination.k8s.io/v1/namespaces/kube-system/leases')).items.find(({ metadata }: Json) =>
+  const leases = async (): Promise<Json[]> =>
+    (await get('/apis/coordination.k8s.io/v1/namespaces/kube-system/leases')).items.filter(({ metadata }: Json) =>
       metadata.name.startsWith('volume-'),
     );
+  // The first by name is the record of a group.
+  const lease = async () => (await leases())[0];
   const copied = () =>
     until('the copy follows', async () => {
       const { conditions } = (await get(`${NAMESPACE}/persistentvolumeclaims/data-db-0`)).status;
@@ -79,7 +95,8 @@ describe('a database in a cluster of two releases', function () {
     const token = await cluster.agent(1).createToken();
     for (const host of [2, 3]) await cluster.agent(host).start('--join', token);
     await cluster.allReady();
-    await (await cluster.api(1)).applyYaml(await postgres.manifest());
+    const manifest = await postgres.manifest();
+    await (await cluster.api(1)).applyYaml(claims === 1 ? manifest : withLogClaim(manifest));
     port = (await get(`${NAMESPACE}/services/db`)).spec.ports[0].nodePort;
     await until('the database starts', () => postgres.open?.(place()).then(() => true));
     await copied();
@@ -90,6 +107,11 @@ describe('a database in a cluster of two releases', function () {
   it('runs on when its machine is upgraded, and its Lease is still renewed by writes', async () => {
     await change([await writer()], MAIN);
     assert.equal(isQuiet(await lease()), false);
+    await until(
+      'a group has one record',
+      async () => (await leases()).filter(markOf).length === (claims === 1 ? 0 : claims),
+    );
+    await copied();
   });
 
   it('runs on when the others are upgraded, and its Lease becomes quiet', async () => {
@@ -110,4 +132,4 @@ describe('a database in a cluster of two releases', function () {
     await until('the database commits elsewhere', async () => (await writer()) !== own && (await commit()));
     await cluster.lab.heal(own);
   });
-});
+}

@@ -24,8 +24,8 @@ const OUTCOMES = [
 ];
 /** Old disks in the move or failover of a group, pools that hang or recover, rounds that outlast their Leases, and a copy that moves away. */
 const RARE = [
-  230, 681, 1921, 1993, 2287, 2694, 3037, 3358, 3965, 4328, 4622, 5008, 5219, 5476, 6828, 10287, 12706, 13413, 13433,
-  15650, 17432, 19004, 19046, 19376, 21704, 23417, 23960, 32814, 32944,
+  216, 230, 247, 327, 419, 681, 1921, 1993, 2287, 2694, 3037, 3358, 3965, 4328, 4622, 5008, 5219, 5476, 6828, 10287,
+  12706, 13413, 13433, 15650, 17432, 19004, 19046, 19376, 21704, 23417, 23960, 32814, 32944,
 ];
 
 describe('a replicated volume under faults', () => {

@@ -82,7 +82,7 @@ class History {
     'torn move': (machine) => {
       const { world } = this;
       const any = (...kinds: string[]) => this.faults[kinds[world.random.int(kinds.length)] ?? ''];
-      any('partition', 'power cut', 'drain')?.(machine);
+      any('partition', 'power cut', 'drain', 'regroup')?.(machine);
       let spared = world.random.int(3);
       world.onTorn = (author) => {
         if (spared-- > 1) return;
@@ -92,6 +92,11 @@ class History {
         any('crash', 'partition', 'power cut', 'freeze')?.(author);
         if (author !== machine) machine.isCutOff = false;
       };
+    },
+    // The group is dissolved and formed again, as when a further volume joins it.
+    regroup: ({ agent }) => {
+      const { volumeNames } = this.world;
+      if (volumeNames.length > 1) agent?.leases.regroup(volumeNames).catch(() => this.world.note('not regrouped'));
     },
     'hung pool': (machine) => {
       machine.isHung = true;
@@ -236,7 +241,9 @@ class History {
         !world.volume.metadata.annotations?.['volumes.skein.dev/copies']?.includes(name) ||
         (!image.volume && image.snapshots.size === 0),
     );
-    if (isAllLost && hadLoss) world.note('all disks lost');
+    const isOnNoDisk = (name: string) =>
+      world.machines.map((one) => one.imageOf(name)).every(({ volume, snapshots }) => !volume && snapshots.size === 0);
+    if ((isAllLost || world.volumeNames.some(isOnNoDisk)) && hadLoss) world.note('all disks lost');
     else if (this.isBeyondRepair()) world.note('no sound copy');
     else world.fail(`the volume did not recover; last Event: ${world.lastEvent}`);
   }

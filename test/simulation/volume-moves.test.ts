@@ -1,4 +1,4 @@
-/** Disks that are lost while a move has left the two volumes of a pod with different last holders. */
+/** Disks that are lost after a move has taken the record of a pod's two volumes, and before it has written the mirror. */
 import assert from 'node:assert/strict';
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
 import { nodesOfVolume } from '../../src/api/storage/claims.js';
@@ -13,7 +13,7 @@ for (const [moved, left] of [
   ['data', 'wal'],
   ['wal', 'data'],
 ] as const) {
-  describe(`a move from a to b that ends after ${moved} and before ${left}`, function () {
+  describe(`a move from a to b that asks for ${moved} and ends with its first write`, function () {
     this.timeout(60_000);
     let world: World;
     let a: VolumeMachine, b: VolumeMachine, c: VolumeMachine;
@@ -33,10 +33,10 @@ for (const [moved, left] of [
       await world.clock.run(6_000);
       world.isScaledUp = false;
       await world.clock.run(10_000);
-      void b.agent?.leases.acquire(moved);
+      b.acquire(moved);
       await until('b has taken one', () => holders()[0] === 'b');
       b.switchOff(true);
-      assert.deepEqual(holders(), ['b', 'a']);
+      assert.deepEqual([holders(), lastHolderOf(world.ownLeaseOf('wal'))], [['b', 'b'], 'a']);
     }
 
     function bootWith(machine: VolumeMachine, image = old.get(machine)?.copy()): void {
@@ -116,7 +116,7 @@ for (const [moved, left] of [
       bootWith(a);
       bootWith(b);
       await giveUp(moved, left);
-      void a.agent?.leases.acquire('data');
+      a.acquire('data');
       await world.clock.run(30_000);
       const instants = [moved, left].map((name) => a.imageOf(name).volume?.label);
       assert.ok(instants.every((one) => one !== undefined));
@@ -126,17 +126,20 @@ for (const [moved, left] of [
     it('leaves one volume usable when every copy of the other is wiped', async () => {
       await interrupt();
       const last = a.imageOf(left).volume;
-      bootWith(b, new DiskImage());
-      await world.clock.run(30_000);
-      bootWith(a, new DiskImage());
+      for (const one of [a, b]) {
+        one.imageOf(moved).volume = undefined;
+        one.imageOf(moved).snapshots.clear();
+        bootWith(one, one.image);
+      }
       await giveUp(moved, left);
-      void b.agent?.leases.acquire(left);
+      b.acquire(left);
       await until('b has the volume', () => b.imageOf(left).volume !== undefined);
       assert.ok(last && b.imageOf(left).has(last));
     });
 
-    it('does not go back with one volume while the other waits for its machine', async () => {
+    it('goes back with both volumes when one is given up, and keeps the later writes in the trash', async () => {
       await interrupt();
+      const later = [moved, left].map((name) => [a.imageOf(name).volume]);
       a.switchOff(true);
       bootWith(b);
       await giveUp(moved);
@@ -144,7 +147,8 @@ for (const [moved, left] of [
       await world.clock.run(30_000);
       bootWith(a, a.image);
       await runs();
-      assert.equal(world.writer, a);
+      await world.clock.run(30_000);
+      assert.deepEqual([a.imageOf(moved).trash, a.imageOf(left).trash], later);
     });
 
     it('fetches both volumes for an old disk', async () => {

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { LEASES, PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
 import { nodesOfVolume } from '../../src/api/storage/claims.js';
 import { copyStateOf } from '../../src/api/storage/current-copies.js';
-import { followersOf, GIVE_UP, LEFT_BEHIND } from '../../src/api/storage/lease-notes.js';
-import { isIncomplete, LEASE_NAMESPACE, leaseNameOf } from '../../src/node/volumes/replicated/lease-plan.js';
+import { GIVE_UP, LEFT_BEHIND } from '../../src/api/storage/lease-notes.js';
+import { LEASE_NAMESPACE, leaseNameOf, stateOf } from '../../src/node/volumes/replicated/lease-plan.js';
 import { MOVED_LOOK_MS } from '../../src/node/volumes/replicated/moved-copies.js';
 import { ADOPT_MS } from '../../src/node/volumes/replicated/repair-plan.js';
 import { includes, type Content } from '../simulator/sim-snapshot-disk.js';
@@ -36,7 +36,7 @@ describe('the two volumes of a pod', function () {
   it('fail over together although their writer returns after the first was taken', async () => {
     await found();
     a.isCutOff = true;
-    await until('the first is taken', () => followersOf(world.lease).length > 0);
+    await until('the first is taken', () => world.lease?.spec?.holderIdentity === 'b');
     b.killAgent();
     a.isCutOff = false;
     await world.clock.run(30_000);
@@ -48,7 +48,7 @@ describe('the two volumes of a pod', function () {
   it('complete an interrupted failover although the copy of the second is found damaged', async () => {
     await found();
     a.switchOff(false);
-    await until('the first is taken', () => followersOf(world.lease).length > 0);
+    await until('the first is taken', () => world.lease?.spec?.holderIdentity === 'b');
     b.killAgent();
     b.imageOf('wal').isRotten = true;
     boot(a);
@@ -156,10 +156,10 @@ describe('the two volumes of a pod', function () {
     world.note('hung pool');
     a.isHung = true;
     world.isScaledUp = false;
-    await until('one is abandoned', () => world.api.all(LEASES).some(isIncomplete));
+    await until('one is abandoned', () => world.api.all(LEASES).some((one) => stateOf(one) === 'incomplete'));
     a.isHung = false;
     await until('its last writes are copied', () => b.image.has(a.image.volume as Content), 30_000);
-    await until('it is handed over', () => !world.api.all(LEASES).some(isIncomplete), 30_000);
+    await until('it is handed over', () => !world.api.all(LEASES).some((one) => stateOf(one) === 'incomplete'), 30_000);
   });
 
   it('stay on a pool that hangs for less than a minute', async () => {

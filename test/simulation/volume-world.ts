@@ -8,7 +8,7 @@ import { isReady } from '../../src/api/readiness.js';
 import { commonCopies, COPIES, SKEIN_DRIVER } from '../../src/api/storage/claims.js';
 import { copyStateOf, lastHolderOf } from '../../src/api/storage/current-copies.js';
 import { reportsOf } from '../../src/api/storage/holder-reports.js';
-import { followersOf } from '../../src/api/storage/lease-notes.js';
+import { markOf, recordNameOf } from '../../src/api/storage/lease-notes.js';
 import type { Lease } from '../../src/api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../src/api/types/core-v1.js';
 import { rfc3339 } from '../../src/base/clock.js';
@@ -17,10 +17,10 @@ import { seededRandom } from '../../src/base/random.js';
 import { OUTDATED_MS } from '../../src/node/volumes/replicated/copy-tracker.js';
 import {
   finalSnapshotOf,
-  isIncomplete,
   leaseNameOf,
+  stateOf,
   VOLUME_RENEW_MS,
-  wasGivenUp,
+  volumeOfLease,
 } from '../../src/node/volumes/replicated/lease-plan.js';
 import type { SnapshotNumber } from '../../src/node/volumes/replicated/snapshot-number.js';
 import { MemoryClient } from '../simulator/memory-client.js';
@@ -58,8 +58,9 @@ export class World implements VolumeWorld {
   readonly deleted = new Set<string>();
   peers: readonly string[] = [];
   volumeNames: readonly string[] = [];
-  /** Called after a write that leaves the pod's volumes with different holders. */
+  /** Called after a write that leaves the pod's volumes with different holders, terms or groups in their Leases. */
   onTorn: ((author: VolumeMachine) => void) | undefined;
+  uses: (readonly string[])[] | undefined;
   isManual = false;
   /** The pod's affinity excludes this node. */
   shunned: string | undefined;
@@ -130,9 +131,13 @@ export class World implements VolumeWorld {
     return this.leaseOf(SIM_VOLUME);
   }
 
+  /** The record that owns the volume. */
   leaseOf(volume: string): Lease | undefined {
-    return this.api.all(LEASES).find(({ metadata }) => metadata.name === leaseNameOf(volume));
+    return this.ownLeaseOf(recordNameOf(volume, this.ownLeaseOf));
   }
+
+  readonly ownLeaseOf = (volume: string): Lease | undefined =>
+    this.api.all(LEASES).find(({ metadata }) => metadata.name === leaseNameOf(volume));
 
   get volume(): PersistentVolume {
     return this.api.all(PERSISTENTVOLUMES).find(({ metadata }) => metadata.name === SIM_VOLUME) as PersistentVolume;
@@ -306,8 +311,8 @@ export class World implements VolumeWorld {
   /** The next holder's data would not descend from it, so an orderly move would end in the trash. */
   onSnapshot(machine: VolumeMachine, volume: string, { term }: SnapshotNumber): void {
     const lease = this.leaseOf(volume);
-    if (!lease || lease.spec?.holderIdentity || isIncomplete(lease)) return;
-    if (this.lastAuthors.get(lease.metadata.name) === machine && finalSnapshotOf(lease)?.term === term)
+    if (!lease || stateOf(lease) !== 'released') return;
+    if (this.lastAuthors.get(volume) === machine && finalSnapshotOf(lease)?.term === term)
       this.fail(`${machine.label} took a snapshot after its final one`);
   }
 
@@ -320,25 +325,34 @@ export class World implements VolumeWorld {
     if (lease.kind !== 'Lease') return;
     // A former holder may remove the annotation with which it was given up.
     if (lastHolderOf(lease) !== machine.name) return;
-    const [before, holder] = [this.lastLeases.get(lease.metadata.name), lease.spec?.holderIdentity];
-    // So may its clone, which does not become the author of a release by that.
-    if (wasGivenUp(before) && wasGivenUp(lease)) return;
-    this.lastLeases.set(lease.metadata.name, lease);
-    this.lastAuthors.set(lease.metadata.name, machine);
+    const owners = this.api
+      .all(LEASES)
+      .map((one) => [one.spec?.holderIdentity, one.spec?.leaseTransitions, markOf(one)].join());
+    if (this.onTorn && new Set(owners).size > 1) this.clock.timer(0, () => this.onTorn?.(machine));
+    for (const name of this.volumeNames)
+      if (recordNameOf(name, this.ownLeaseOf) === volumeOfLease(lease.metadata.name ?? ''))
+        this.onOwnerWrite(machine, name, lease);
+  }
+
+  private onOwnerWrite(machine: VolumeMachine, name: string, lease: Lease): void {
+    const [before, holder] = [this.lastLeases.get(name), lease.spec?.holderIdentity];
+    // A clone that removes the annotation `give-up` does not become the author of a release by that.
+    if (stateOf(before) === 'given-up' && stateOf(lease) === 'given-up') return;
+    this.lastLeases.set(name, lease);
+    this.lastAuthors.set(name, machine);
     const isTakeOver = before && lastHolderOf(before) !== machine.name;
-    if (isTakeOver && before.spec?.holderIdentity) this.checkGrace(machine, lease);
-    if (this.onTorn && new Set(this.api.all(LEASES).map(({ spec }) => spec?.holderIdentity)).size > 1)
-      this.clock.timer(0, () => this.onTorn?.(machine));
-    if (lease.metadata.name !== leaseNameOf(SIM_VOLUME)) return;
+    if (isTakeOver && before.spec?.holderIdentity) this.checkGrace(machine);
+    if (name !== SIM_VOLUME) return;
     const { volume } = machine.image;
     if (!holder) {
       this.promises = this.promises.filter((one) => one.onlyOn !== machine.name || includes(volume, one.content));
-      const isHandOver = finalSnapshotOf(lease) && !isIncomplete(lease);
+      const isHandOver = stateOf(lease) === 'released';
       if (isHandOver && volume) this.promise({ content: volume, why: 'was handed over' });
       if (!finalSnapshotOf(lease)) this.isForced = true;
       return;
     }
-    if (isTakeOver) this.takenOverBy = before.spec?.holderIdentity || isIncomplete(before) ? holder : undefined;
+    if (isTakeOver)
+      this.takenOverBy = before.spec?.holderIdentity || stateOf(before) === 'incomplete' ? holder : undefined;
     if (isTakeOver && this.deleted.size > 0) this.isForced = true;
     const isOld = ({ atMs }: { readonly atMs: number }) => this.clock.monotonicMs() - atMs > MAY_BE_LOST_MS;
     const old = this.arrivals.findLast((one) => isOld(one) && includes(volume, one.content));
@@ -346,11 +360,8 @@ export class World implements VolumeWorld {
     if (old) this.arrivals = this.arrivals.filter((one) => !isOld(one));
   }
 
-  /** The first Lease of a group decides its failover, after which a renewal of the others would save nothing. */
-  private checkGrace({ name, label }: VolumeMachine, { metadata }: Lease): void {
-    const leads = (one: Lease) =>
-      lastHolderOf(one) === name && followersOf(one).some((to) => leaseNameOf(to) === metadata.name);
-    if (this.deleted.size > 0 || this.api.all(LEASES).some(leads)) return;
+  private checkGrace({ label }: VolumeMachine): void {
+    if (this.deleted.size > 0) return;
     if (this.clock.monotonicMs() - this.outageMs < REJOIN_MS)
       this.fail(`${label} took the Lease before its holder could renew`);
   }
@@ -410,7 +421,7 @@ export class World implements VolumeWorld {
     // The fault may end while its agent acts on it.
     const hasPoolFault = machine.hasPoolFault || reportsOf(this.volume).get(machine.name)?.fault === 'PoolFailed';
     this.note(how, label);
-    const isOwner = this.volumeNames.every((one) => this.lastAuthors.get(leaseNameOf(one)) === machine);
+    const isOwner = this.volumeNames.every((one) => this.lastAuthors.get(one) === machine);
     const mayRunOn = !(this.leaving.has(machine) && machine.isPaused);
     if (how === 'killed' && isOwner && mayRunOn && !this.tally.has('full disk') && !this.tally.has('hung pool'))
       this.fail(`${label} was killed although the Lease was still its own`);

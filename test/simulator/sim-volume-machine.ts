@@ -34,6 +34,8 @@ export interface VolumeWorld {
   readonly isIdle: boolean;
   /** The pod's volumes in the order of mounting: {@link SIM_VOLUME}, and perhaps a second. */
   readonly volumeNames: readonly string[];
+  /** The volumes of each pod, as the agent sees them. One pod has all, unless given. */
+  readonly uses: readonly (readonly string[])[] | undefined;
   logOf(machine: VolumeMachine): Logger;
   hasMajority(machine: VolumeMachine): boolean;
   /** The names of the machines that reach each other. */
@@ -201,7 +203,7 @@ export class VolumeMachine {
             : undefined,
         registeredPeers: () => this.peers,
         events: { event: (_object, _type, reason) => world.onEvent(this, reason), flush: () => Promise.resolve() },
-        used: () => Promise.resolve(this.isPodHere ? [world.volumeNames] : []),
+        used: () => Promise.resolve(this.isPodHere ? (world.uses ?? [world.volumeNames]) : []),
         claims: { get: () => undefined },
         integrity,
         killWriters: (volume) => Promise.resolve(this.kill(volume)),
@@ -258,6 +260,12 @@ export class VolumeMachine {
     this.isPodHere = this.wantsPod;
     if (!this.wantsPod) this.runsSinceMs = undefined;
     else if (this.runsSinceMs === undefined) void this.startPod(agent);
+  }
+
+  /** Asks for one volume until it has it, as a kubelet does. */
+  acquire(volume: string): void {
+    const { agent } = this;
+    agent?.leases.acquire(volume).catch(() => agent.clock.timer(1_000, () => this.acquire(volume)));
   }
 
   private async startPod({ leases, clock }: Agent): Promise<void> {

@@ -1,7 +1,8 @@
 /** What is wrong with the nodes as a whole: different releases, and a runtime that cannot isolate pods. Pure. */
 import { groupBy } from '../../base/group-by.js';
 import { releaseOf } from '../features/version.js';
-import { NETWORKPOLICIES, NODES } from '../resource.js';
+import { LEASES, NETWORKPOLICIES, NODES } from '../resource.js';
+import { groupOf } from '../storage/lease-notes.js';
 import type { Stored } from '../object.js';
 import type { Node } from '../types/core-v1.js';
 import { CLUSTER, MINUTE_MS, problem, type Problem, type World } from './problem.js';
@@ -21,13 +22,20 @@ export function releaseProblems({ list }: World): Problem[] {
     ([release, nodes]) => (release === undefined ? [] : `${release} on ${namesOf(nodes)}`),
   );
   if (releases.length < 2) return [];
+  // In 0.3.0 each volume of a group has its own Lease (ADR 74).
+  const isPinned =
+    releases.some((one) => one.startsWith('0.3.0 ')) &&
+    list(LEASES, 'kube-system').some((one) => groupOf(one).length > 0);
+  const pinned = isPinned
+    ? ' Pods with several replicated claims do not fail over between 0.3.0 and later releases.'
+    : '';
   return [
     problem({
       rule: 'UpgradeIncomplete',
       about: CLUSTER,
       severity: 'warning',
       summary: 'is only partly upgraded',
-      cause: `It runs ${releases.toSorted().join('; ')}.`,
+      cause: `It runs ${releases.toSorted().join('; ')}.${pinned}`,
       remedy: 'Run `skein upgrade` again, or install the new release on the other machines.',
       afterMs: UPGRADE_MS,
     }),

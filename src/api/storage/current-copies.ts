@@ -5,9 +5,9 @@
 import type { DeepReadonly } from '../object.js';
 import type { Lease } from '../types/coordination-v1.js';
 import type { PersistentVolume } from '../types/core-v1.js';
-import { annotationOf, COPIES, nodesOfVolume, SKEIN_DRIVER, soundHomesOf } from './claims.js';
+import { annotationOf, COPIES, nodesOfVolume, SKEIN_DRIVER, soundHomesOf, writeLeaseName } from './claims.js';
 import { reportsOf, type HolderReport } from './holder-reports.js';
-import { copiedAtOf, isUnchanged } from './lease-notes.js';
+import { copiedAtOf, isUnchanged, recordNameOf } from './lease-notes.js';
 import { isBeingReclaimed } from './reclaim.js';
 
 /** On the write Lease of a volume that was released: the node that held it. */
@@ -16,6 +16,15 @@ export const LAST_HOLDER = 'volumes.skein.dev/last-holder';
 /** The node that has the newest data. */
 export const lastHolderOf = (lease: DeepReadonly<Lease> | undefined): string | undefined =>
   lease?.spec?.holderIdentity || lease?.metadata.annotations?.[LAST_HOLDER];
+
+/** The Lease that owns a volume, out of those in kube-system by name. */
+export function ownerLeaseOf<L extends DeepReadonly<Lease>>(
+  volume: string,
+  leases: Pick<ReadonlyMap<string, L>, 'get'>,
+): L | undefined {
+  const leaseOf = (one: string) => leases.get(writeLeaseName(one));
+  return leaseOf(recordNameOf(volume, leaseOf));
+}
 
 export interface CopyState {
   /** The node that writes to the volume, or did last. */
@@ -42,7 +51,7 @@ export interface CopyState {
 
 /**
  * Undefined for the volumes of other drivers, and for those that are being reclaimed.
- * @param lease the Lease `writeLeaseName(volume)` in kube-system, if there is one.
+ * @param lease see {@link ownerLeaseOf}. A member's own Lease will do for all but the instants of the copies.
  */
 export function copyStateOf(
   volume: DeepReadonly<PersistentVolume>,

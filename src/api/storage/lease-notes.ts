@@ -5,7 +5,12 @@ import type { Lease } from '../types/coordination-v1.js';
 
 /** The other volumes of the volume's group. */
 export const GROUP = 'volumes.skein.dev/group';
-/** The holder took this volume in a failover, and these others of its group must follow it. */
+/**
+ * `<renewTime> <volume> <term>`: the Lease of that volume is the record of the group, which was formed in that term.
+ * Earlier releases keep annotations as they are, so it counts only beside that `renewTime`.
+ */
+export const RECORD = 'volumes.skein.dev/record';
+/** The holder took this volume in a failover while its group had no record, and these others must follow it. */
 export const FOLLOWERS = 'volumes.skein.dev/followers';
 /** `NODE=TIME` for each copy: it has all that was written before then. */
 export const COPIED_AT = 'volumes.skein.dev/copied-at';
@@ -33,6 +38,27 @@ const listOf = (lease: Noted, note: string): string[] =>
 
 export const groupOf = (lease: Noted): string[] => listOf(lease, GROUP);
 export const followersOf = (lease: Noted): string[] => listOf(lease, FOLLOWERS);
+
+/** `<volume> <term>` of {@link RECORD}, which is the same in all Leases of a group. */
+export function markOf(lease: Noted): string | undefined {
+  const [time = '', volume, term] = lease?.metadata.annotations?.[RECORD]?.split(' ', 3) ?? [];
+  const renewTime = lease?.spec?.renewTime ?? '';
+  return term && (time === renewTime || Date.parse(time) === Date.parse(renewTime)) ? `${volume} ${term}` : undefined;
+}
+
+export const markedVolumeOf = (lease: Noted): string | undefined => markOf(lease)?.split(' ')[0];
+
+/** Both Leases must agree, so that nobody gains a say over a volume by naming it. */
+export const isMemberOf = (volume: string, own: Noted, record: Noted): boolean =>
+  markOf(own) !== undefined && markOf(own) === markOf(record) && groupOf(record).includes(volume);
+
+/** The volume whose Lease says who owns this one: the first of its group, or itself. */
+export function recordNameOf(volume: string, leaseOf: (volume: string) => Noted): string {
+  const first = markedVolumeOf(leaseOf(volume));
+  return first !== undefined && first !== volume && isMemberOf(volume, leaseOf(volume), leaseOf(first))
+    ? first
+    : volume;
+}
 
 /** By node, in milliseconds by the writer's clock. */
 export function copiedAtOf(lease: Noted): ReadonlyMap<string, number> {

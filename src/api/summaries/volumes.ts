@@ -15,9 +15,8 @@ import {
   NEARLY_FULL,
   READ_ONLY,
   requestOf,
-  writeLeaseName,
 } from '../storage/claims.js';
-import { copyStateOf, type CopyState } from '../storage/current-copies.js';
+import { copyStateOf, ownerLeaseOf, type CopyState } from '../storage/current-copies.js';
 import type { Lease } from '../types/coordination-v1.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../types/core-v1.js';
 import type { Tone } from './workload-state.js';
@@ -117,9 +116,7 @@ export function volumeSummaries(sources: VolumeSources, only = ''): VolumeSummar
   const leaseNamed = new Map(leases?.map((one) => [one.metadata.name, one]));
   const ready = new Set(nodes?.filter(isReady).map(({ metadata }) => metadata.name));
   const copiesOf = (volume: Stored<PersistentVolume>) =>
-    leases &&
-    nodes &&
-    copyStateOf(volume, leaseNamed.get(writeLeaseName(volume.metadata.name)), (node) => ready.has(node));
+    leases && nodes && copyStateOf(volume, ownerLeaseOf(volume.metadata.name, leaseNamed), (node) => ready.has(node));
   const users = podsByClaim(pods);
   const dataOf = claimClassifier(volumes ?? []);
   const backupTime = schedules

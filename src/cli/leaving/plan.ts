@@ -2,15 +2,8 @@
 import type { Stored } from '../../api/object.js';
 import { mayRunOn } from '../../api/placement/node-rules.js';
 import { isReady } from '../../api/readiness.js';
-import {
-  annotationOf,
-  claimNamesOf,
-  COPIES,
-  nodesOfVolume,
-  SKEIN_DRIVER,
-  writeLeaseName,
-} from '../../api/storage/claims.js';
-import { copyStateOf } from '../../api/storage/current-copies.js';
+import { annotationOf, claimNamesOf, COPIES, nodesOfVolume, SKEIN_DRIVER } from '../../api/storage/claims.js';
+import { copyStateOf, ownerLeaseOf } from '../../api/storage/current-copies.js';
 import { writesSince } from '../../api/storage/lease-notes.js';
 import type { VolumeSnapshotContent } from '../../api/storage/snapshots.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
@@ -60,7 +53,7 @@ export function planDeparture(cluster: ClusterVolumes, { node, obstacle, isErase
   const losses: string[] = [];
   const warnings: string[] = [];
   for (const volume of cluster.volumes) {
-    const state = copyStateOf(volume, leases.get(writeLeaseName(volume.metadata.name)), (one) => ready.has(one));
+    const state = copyStateOf(volume, ownerLeaseOf(volume.metadata.name, leases), (one) => ready.has(one));
     if (!state || (state.writer !== node && !nodesOfVolume(volume).includes(node))) continue;
     const lose = (why: string) => losses.push(`${describeVolume(volume)}: ${why}`);
     const hasCopy = state.current.length > 0;

@@ -1,6 +1,6 @@
 /** Which snapshot may be saved in place of a volume that this machine does not have. Pure. */
 import type { Lease } from '../../../api/types/coordination-v1.js';
-import { finalSnapshotOf, isIncomplete, lineageOf } from '../replicated/lease-plan.js';
+import { handedOverAt, lineageOf } from '../replicated/lease-plan.js';
 import { isOfOtherTerm, positionOf, type Lineage } from '../replicated/lineage.js';
 import { compareNumbers, newestOf, type SnapshotNumber } from '../replicated/snapshot-number.js';
 
@@ -19,7 +19,7 @@ export function copyToSave(
  * disk.
  */
 function hasAllData(lease: Lease, number: SnapshotNumber, onDisk: Lineage): boolean {
-  const final = lease.spec?.holderIdentity || isIncomplete(lease) ? undefined : finalSnapshotOf(lease);
+  const final = handedOverAt(lease);
   if (!final || compareNumbers(number, final) !== 0) return false;
   return !isOfOtherTerm(lineageOf(lease), positionOf(onDisk, number));
 }

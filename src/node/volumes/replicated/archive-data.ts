@@ -16,7 +16,7 @@ export interface ArchiveDataDeps {
   readonly pool: Pick<MachinePool, 'mount'>;
   readonly disk: PoolReplicaDisk;
   readonly informer: { readonly synced: Promise<void> };
-  readonly leases: Pick<WriteLeases, 'leaseOf' | 'surpass' | 'acquire'>;
+  readonly leases: Pick<WriteLeases, 'leaseOf' | 'raiseTerm' | 'acquire'>;
   readonly instants: Pick<HeldInstants, 'read'>;
   readonly has: (volume: string) => Promise<boolean>;
   /** The volume's Lease, if it names another node. */
@@ -45,10 +45,10 @@ export class ArchiveData {
     if (lease) await this.deps.disk.saveLineage(volume, []);
     // The holder's own count starts over, below that of the copies from before. Without a snapshot its files would pass
     // for a rolled-back disk.
-    if (!lease || !(isOthers || newestKnownOf(lease))) return this.deps.leases.surpass(volume, termOf(lease));
+    if (!lease || !(isOthers || newestKnownOf(lease))) return this.deps.leases.raiseTerm(volume, termOf(lease));
     const number = { term: termOf(lease) + 1, count: 1 };
     await (await this.deps.disk.snapshots()).take(loadingNameOf(volume), number, volume);
-    if (!isOthers) this.deps.leases.surpass(volume, number.term);
+    if (!isOthers) this.deps.leases.raiseTerm(volume, number.term);
   }
 
   /**

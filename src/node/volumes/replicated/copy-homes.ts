@@ -57,8 +57,7 @@ export class CopyHomes {
     return others.some(suffices) || !others.some((node) => volumes.some((one) => this.allows(one, node)));
   }
 
-  /** @param rest further members of the group. Only a machine that has those gets a new copy. */
-  plan(group: readonly Original[], rest: readonly PersistentVolume[] = []): CopyPlan {
+  plan(group: readonly Original[]): CopyPlan {
     const { clock, leases, nodes, suitsPods = () => true } = this.deps;
     const volumes = group.map(({ object }) => object);
     const any = [...new Set(volumes.flatMap(nodesOfVolume))];
@@ -71,9 +70,7 @@ export class CopyHomes {
       copies: Math.max(...volumes.map((one) => settingsOf(one).copies)),
       refusals: { all: refusals.flatMap(({ all }) => all), lasting: refusals.flatMap(({ lasting }) => lasting) },
       isUrgent: group.some(({ volume, object }) => !settingsOf(object).isManual && leases.least(volume)?.count === 0),
-      isAllowed: (node: Node) =>
-        volumes.every((one) => this.allows(one, node)) &&
-        rest.every((one) => nodesOfVolume(one).includes(node.metadata.name ?? '')),
+      isAllowed: (node: Node) => volumes.every((one) => this.allows(one, node)),
       suits: (node: Node) => volumes.every((one) => suitsPods(one, node)),
       follows: (node: string) => group.every(({ tracker }) => tracker.follows(node)),
     };

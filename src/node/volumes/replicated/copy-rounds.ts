@@ -1,12 +1,11 @@
 /**
- * One round of copies for a group that this node holds: snapshots of one instant, recorded in the Leases, sent, and
- * noted on the PersistentVolumes. Where nothing was written since the last round, that one is as good as new. The
- * members that no pod uses any more are released afterwards.
+ * One round of copies for a group that this node holds: snapshots of one instant and one number, recorded in its Lease,
+ * sent, and noted on the PersistentVolumes. Where nothing was written since the last round, that one is as good as new.
+ * Afterwards the group is released if no pod uses it, or dissolved if no pod joins its members any more.
  */
 import type { Clock } from '../../../base/clock.js';
 import type { Stored } from '../../../api/object.js';
 import { isShuttingDown } from '../../../api/skein/maintenance.js';
-import { GROUP } from '../../../api/storage/lease-notes.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Lister } from '../../../client/informer.js';
 import { lacksCopy, settingsOf, type CopyHomes, type Original } from './copy-homes.js';
@@ -24,7 +23,7 @@ export interface CopyRoundsDeps {
   readonly nodes: Lister<Node>;
   readonly leases: Pick<
     WriteLeases,
-    'holding' | 'release' | 'isRenewed' | 'record' | 'surpass' | 'insist' | 'note' | 'pursue'
+    'holding' | 'release' | 'isRenewed' | 'record' | 'raiseTerm' | 'regroup' | 'tryAcquire'
   >;
   readonly snapshots: () => Promise<SnapshotStore>;
   readonly isHere: (volume: string) => Promise<boolean>;
@@ -36,8 +35,8 @@ export interface CopyRoundsDeps {
 export interface Progress extends Original {
   object: Stored<PersistentVolume>;
   term: number;
-  /** The volumes that a copy must have of the same instant, itself included. */
-  group: readonly string[];
+  /** The members of its record. What is known about the copies holds only for this group. */
+  readonly group: readonly string[];
   nextMs: number;
   /** Not even a final copy is tried before then. */
   pausedUntilMs: number;
@@ -63,11 +62,11 @@ export interface Round {
   /** Those that no pod uses, and what `WriteLeases.grants` was before that was found. */
   readonly leaving: readonly Progress[];
   readonly grants: number;
-  /** The group of a volume by the pods that use it now. */
-  readonly groupOf: (volume: string) => readonly string[];
+  /** Whether some members are in use, but no pods join them all. */
+  readonly isSplit: () => Promise<boolean>;
   /** Whether a pod has got a further volume beside the members meanwhile. */
   readonly hasGrown: () => Promise<boolean>;
-  readonly beforeRelease: (volume: string) => void;
+  readonly beforeRelease: () => void;
   /** Called before the write that records the snapshots, so that it can carry what else has changed. */
   readonly beforeRecord: () => void;
 }
@@ -94,11 +93,6 @@ export class CopyRounds {
     private readonly node: string,
   ) {}
 
-  setGroup(state: Progress, group: readonly string[]): void {
-    state.group = group;
-    this.deps.leases.note(state.volume, { [GROUP]: group.filter((one) => one !== state.volume).join() });
-  }
-
   async run(round: Round): Promise<void> {
     const { clock, homes, isHere, leases, sender } = this.deps;
     const { members, leaving } = round;
@@ -118,16 +112,16 @@ export class CopyRounds {
     }
     // Without a majority nothing could be sent or released, and a snapshot after the final one would look diverged.
     if (!members.every(({ volume }) => leases.isRenewed(volume))) return;
-    const isSplitting = members.some(({ volume, group }) => group.length > round.groupOf(volume).length);
+    const isSplitting = members.length > 1 && (await round.isSplit());
     if (!isLast && !isSplitting && (await this.renewQuiet(members, plan, began))) return;
     for (const one of members) one.quiet = undefined;
     const parts = await this.take(round);
-    if (!parts) return;
+    const [first] = parts;
+    if (!first) return;
     round.beforeRecord();
     // A machine that has lost a Lease sends nothing, and a disk that is rolled back later is known by the snapshot that
     // it lacks.
-    const recorded = await Promise.all(parts.map(({ volume, number }) => leases.record(volume, number)));
-    const maySend = !recorded.includes(false) && !(await round.hasGrown());
+    const maySend = (await leases.record(first.volume, first.number)) && !(await round.hasGrown());
     if (!maySend) for (const one of members) one.pausedUntilMs = clock.monotonicMs() + RETRY_MS;
     const isAnyWaiting = () => !isLast && sender.free(members, homes.plan(members).targets).length > 0;
     const onArrived = (target: string) => members.forEach((one) => this.noteCopy(one, target, began));
@@ -155,19 +149,11 @@ export class CopyRounds {
     for (const { part, others } of outcomes) await this.prune(part, others, plan.targets);
     await Promise.all(notes);
     if (!isHolder() || (reached.length === 0 && (!isLast || awaited.length > 0))) return;
-    if (isLast || isSplitting) await this.part(round, parts);
-  }
-
-  /** The members go on separately from here, so none of them may continue from an earlier instant. */
-  private async part({ leaving, grants, groupOf, beforeRelease }: Round, parts: readonly Taken[]): Promise<void> {
-    const { leases } = this.deps;
-    if (parts.length > 1) await Promise.all(parts.map(({ volume, number }) => leases.insist(volume, number)));
-    for (const { state, volume, number } of parts) {
-      if (leaving.includes(state)) {
-        beforeRelease(volume);
-        await leases.release(volume, number, grants);
-      } else this.setGroup(state, groupOf(volume));
-    }
+    const volumes = members.map(({ volume }) => volume);
+    if (leaving.length === members.length) {
+      round.beforeRelease();
+      await leases.release(first.volume, first.number, round.grants, volumes);
+    } else if (isSplitting && (await round.isSplit())) await leases.regroup(volumes, true);
   }
 
   /**
@@ -202,12 +188,12 @@ export class CopyRounds {
     return true;
   }
 
-  /** Undefined if a member cannot have a snapshot now. */
-  private async take({ members, leaving, grants }: Round): Promise<Taken[] | undefined> {
+  /** Empty if a member cannot have a snapshot now. */
+  private async take({ members, leaving, grants }: Round): Promise<Taken[]> {
     const { isHere, leases } = this.deps;
     const snapshots = await this.deps.snapshots();
     for (const { volume } of leaving) await this.deps.leaveAlone?.(volume);
-    const parts: Taken[] = [];
+    const found: Taken[] = [];
     for (const state of members) {
       const { volume, object, tracker, term } = state;
       const present = await snapshots.list(volume);
@@ -217,17 +203,18 @@ export class CopyRounds {
         // `lost-volumes.ts`.
         if (!newest) continue;
         // In a group it needs a snapshot of this term: the former writer may have a later one of the old.
-        if (state.group.length > 1) await leases.pursue(volume);
+        if (state.group.length > 1) await leases.tryAcquire(volume);
         else if (leaving.includes(state)) await leases.release(volume, newest, grants);
-      } else if (newest && newest.term > term) leases.surpass(volume, newest.term);
+      } else if (newest && newest.term > term) leases.raiseTerm(volume, newest.term);
       else {
         const number = { term, count: newest?.term === term ? newest.count + 1 : 1 };
-        parts.push({ volume, object, tracker, state, present, number });
+        found.push({ volume, object, tracker, state, present, number });
       }
     }
-    const [first] = parts;
-    if (!first || parts.length < members.length) return undefined;
-    await (parts.length > 1 ? snapshots.takeTogether(parts) : snapshots.take(first.volume, first.number));
+    const [[first], number] = [found, newestOf(found.map((one) => one.number))];
+    if (!first || !number || found.length < members.length) return [];
+    const parts = found.map((one) => ({ ...one, number }));
+    await (parts.length > 1 ? snapshots.takeTogether(parts) : snapshots.take(first.volume, number));
     return parts;
   }
 

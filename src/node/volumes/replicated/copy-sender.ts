@@ -21,7 +21,7 @@ export interface CopySenderDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly nodes: Lister<Stored<Node>>;
-  readonly leases: Pick<WriteLeases, 'surpass'>;
+  readonly leases: Pick<WriteLeases, 'raiseTerm'>;
   readonly snapshots: () => Promise<SnapshotStore>;
   readonly transport: CopyTransport;
 }
@@ -37,8 +37,6 @@ interface Shipment {
   readonly isNew: boolean;
   /** This machine has only a copy itself, so another machine's snapshot with a higher number is newer. */
   readonly isCopy?: boolean;
-  /** The members of the group that are not sent. A machine whose copy of one is older than this one's gets nothing. */
-  readonly rest?: readonly string[];
   /** Whether a machine is ready for another snapshot: it does not wait for this one to arrive anywhere. */
   readonly isAnyWaiting: () => boolean;
   readonly onArrived?: (target: string) => void;
@@ -152,18 +150,9 @@ export class CopySender {
   private async sendAll(sendings: readonly Sending[], shipment: Shipment, signal: AbortSignal): Promise<number> {
     const needed: Sending[] = [];
     for (const one of sendings) if (await this.prepare(one, shipment, signal)) needed.push(one);
-    if (needed[0]) for (const volume of shipment.rest ?? []) await this.checkInstant(needed[0].target, volume, signal);
     let bytes = 0;
     for (const one of needed) bytes = Math.max(bytes, await this.sendOne(one, needed, signal));
     return bytes;
-  }
-
-  /** Throws if the machine would be left with snapshots of two instants. */
-  private async checkInstant(target: string, volume: string, signal: AbortSignal): Promise<void> {
-    const here = newestOf(await (await this.deps.snapshots()).list(volume));
-    const there = here && newestOf(await this.deps.transport.list(target, volume, signal));
-    if (here && there && compareNumbers(there, here) < 0)
-      throw new Error(`its copy of volume ${volume}, which is in the same group, is older`);
   }
 
   /** Finds the base of the difference. False if the machine needs nothing. */
@@ -176,7 +165,7 @@ export class CopySender {
     if (newest && compareNumbers(newest, number) === 0 && !isNew) return false;
     if (newest && compareNumbers(newest, number) >= 0) {
       if (isCopy) return false;
-      leases.surpass(volume, newest.term);
+      leases.raiseTerm(volume, newest.term);
       throw new Error('it has a snapshot with this number or a higher one');
     }
     sending.base = commonNumber(await snapshots.list(volume), there);

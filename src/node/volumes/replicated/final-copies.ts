@@ -13,8 +13,7 @@ import { lacksCopy, type CopyHomes, type Original } from './copy-homes.js';
 import { lastCopiesAfter } from './copy-plan.js';
 import { RECHECK_MS, type CopySender } from './copy-sender.js';
 import { CopyTracker } from './copy-tracker.js';
-import { leaderOf, siblingsOf, type Member } from './groups.js';
-import { isIncomplete, wasGivenUp } from './lease-plan.js';
+import { siblingsOf, type Member } from './groups.js';
 import { compareNumbers, type SnapshotNumber } from './snapshot-number.js';
 import type { WriteLeases } from './write-leases.js';
 import { joined } from '../../../api/storage/claim-groups.js';
@@ -23,7 +22,7 @@ export interface FinalCopiesDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly volumes: Lister<Stored<PersistentVolume>>;
-  readonly leases: Pick<WriteLeases, 'returned' | 'leaseOf'>;
+  readonly leases: Pick<WriteLeases, 'returned' | 'groupOf'>;
   /** Whether the volume itself is on this machine, not only snapshots of it. */
   readonly isHere: (volume: string) => Promise<boolean>;
 }
@@ -67,14 +66,15 @@ export class FinalCopies {
 
   /** Must be called periodically. */
   deliverAll(): void {
-    const { leaseOf } = this.deps.leases;
     const now = this.deps.clock.monotonicMs();
     this.refresh(now);
     const names = [...this.deliveries.keys()];
-    const groupOf = joined(names.map((name) => [name, ...siblingsOf(name, leaseOf)]));
+    const groupOf = joined(
+      names.map((name) => this.deps.leases.groupOf(name)).map((one) => [...one.volumes, ...siblingsOf(one)]),
+    );
     for (const members of new Set(names.map(groupOf))) {
       const group = members.flatMap((name) => this.deliveries.get(name) ?? []);
-      if (group.some(({ volume, busy, nextMs }) => busy || now < nextMs || leaderOf(volume, leaseOf))) continue;
+      if (group.some(({ busy, nextMs }) => busy || now < nextMs)) continue;
       for (const one of group) one.busy = true;
       void this.deliver(group).then((isDone) => {
         const nextMs = isDone ? now : this.deps.clock.monotonicMs() + REDELIVER_MS;
@@ -108,28 +108,13 @@ export class FinalCopies {
     }
   }
 
-  /**
-   * Returns the other members of the group that have no final copy to send, as in the middle of a move. The released
-   * ones stay with them: a pod needs a machine that has all of its volumes, and of one instant.
-   */
-  private unsettled(group: readonly Delivery[]): Stored<PersistentVolume>[] {
-    const { leases, volumes } = this.deps;
-    const others = new Set(group.flatMap(({ volume }) => siblingsOf(volume, leases.leaseOf)));
-    return [...others].flatMap((name) => {
-      const [lease, object] = [leases.leaseOf(name), volumes.get('', name)];
-      const isOpen = lease && (lease.spec?.holderIdentity || isIncomplete(lease) || wasGivenUp(lease));
-      return isOpen && object && !isBeingReclaimed(object) ? [object] : [];
-    });
-  }
-
   /** False if it is to be tried again. Never rejects. */
   private async deliver(group: readonly Delivery[]): Promise<boolean> {
     const { clock, isHere, leases, log } = this.deps;
     try {
-      const rest = this.unsettled(group);
-      const plan = this.homes.plan(group, rest);
+      const plan = this.homes.plan(group);
       const has = (target: string) => group.every(({ tracker }) => tracker.follows(target));
-      const free = () => this.sender.free(group, this.homes.plan(group, rest).targets);
+      const free = () => this.sender.free(group, this.homes.plan(group).targets);
       const waiting = () => free().filter((target) => !has(target));
       const isLost = group.some((one) => plan.targets.some((target) => lacksCopy(one, target)));
       const asksAll = group.some(
@@ -140,10 +125,7 @@ export class FinalCopies {
       const isCopy =
         missing.length > 0 && (await Promise.all(group.map(({ volume }) => isHere(volume)))).includes(false);
       const shipment = { parts: group, isNew: false, isCopy, isAnyWaiting: () => waiting().length > 0 };
-      const { reached } = await this.sender.send(
-        { ...shipment, rest: rest.map(({ metadata }) => metadata.name) },
-        missing,
-      );
+      const { reached } = await this.sender.send(shipment, missing);
       const having = plan.targets.filter(has);
       for (const one of group) {
         if (having.length > 0) this.unsent.delete(one.volume);

@@ -1,22 +1,25 @@
 /**
  * The volumes of one pod are a group: a database with its data on one and its log on another recovers only from one
- * instant of both. ADR 70 has the protocol. Pure.
+ * instant of both. The Lease of the first is the group's record, which alone says who owns them all (ADR 74). Pure.
  *
- * A machine's newest snapshots of a group are always of one instant, because they begin to count together. What is left
- * to decide is that all of them fail over, to one machine, or none.
+ * A machine's newest snapshots of a group are always of one instant, because they begin to count together.
  */
-import { followersOf, groupOf, MAX_GROUP } from '../../../api/storage/lease-notes.js';
+import { followersOf, groupOf, markOf, MAX_GROUP, recordNameOf } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import {
-  isHandedOver,
   isMissing,
-  isRolledBack,
+  isOpen,
   lastHolderOf,
+  LINEAGE,
+  lineageOf,
   planAcquisition,
-  wasGivenUp,
+  stateOf,
+  termOf,
+  wait,
   type Claimed,
   type Local,
 } from './lease-plan.js';
+import { lineageText, MAX_TERMS } from './lineage.js';
 import { newestOf, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
 export interface Member {
@@ -30,7 +33,7 @@ export type SnapshotSet = readonly Member[];
 export const memberText = ({ volume, number }: Member): string => `${volume}@${numberText(number)}`;
 export const setText = (set: SnapshotSet): string => set.map(memberText).join();
 
-/** Undefined for anything else. The order matters, because the volumes are locked in it. */
+/** Undefined for anything else. The order matters, because the last volume completes the set. */
 export function parseSet(text: string): SnapshotSet | undefined {
   const set: Member[] = [];
   for (const part of text.split(',', MAX_GROUP + 1)) {
@@ -44,113 +47,108 @@ export function parseSet(text: string): SnapshotSet | undefined {
 
 type LeaseOf = (volume: string) => Lease | undefined;
 
-/** Both Leases must agree, so that nobody gains a say over a volume by naming it. */
-export const siblingsOf = (volume: string, leaseOf: LeaseOf): string[] =>
-  groupOf(leaseOf(volume)).filter((other) => other !== volume && groupOf(leaseOf(other)).includes(volume));
+/** A volume that is on its own is a group of one. */
+export interface Group {
+  /** The volume whose Lease is the record. */
+  readonly name: string;
+  readonly lease: Lease | undefined;
+  /** All members, beginning with {@link name}. */
+  readonly volumes: readonly string[];
+  /** The Leases of the other volumes that the record lists, members or not. */
+  readonly leases: ReadonlyMap<string, Lease | undefined>;
+}
 
-/** The volume of the group that has failed over, while this one has not followed it. */
-export const leaderOf = (volume: string, leaseOf: LeaseOf): string | undefined =>
-  siblingsOf(volume, leaseOf).find(
-    (other) =>
-      followersOf(leaseOf(other)).includes(volume) && lastHolderOf(leaseOf(other)) !== lastHolderOf(leaseOf(volume)),
-  );
+export function groupAt(volume: string, leaseOf: LeaseOf): Group {
+  const name = recordNameOf(volume, leaseOf);
+  const lease = leaseOf(name);
+  const leases = new Map(groupOf(lease).flatMap((one) => (one === name ? [] : [[one, leaseOf(one)] as const])));
+  return {
+    name,
+    lease,
+    leases,
+    volumes: [name, ...[...leases.keys()].filter((one) => recordNameOf(one, leaseOf) === name)],
+  };
+}
 
-/** The arguments of {@link planAcquisition} for one volume. */
+export const isSameGroup = (one: Group | undefined, other: Group): boolean =>
+  one?.volumes.join() === other.volumes.join();
+
+/** False if its Leases name others that do not agree, or that a cache has yet to see. */
+export const isComplete = ({ lease, leases, volumes }: Group): boolean =>
+  volumes.length === leases.size + 1 && (volumes.length > 1 || markOf(lease) === undefined);
+
+/** The record as it applies to a member, whose own Lease has its lineage up to the current term. */
+export function viewOf(record: Lease, own: Lease | undefined): Lease {
+  const common = own ? lineageOf(record).filter(({ term }) => term >= termOf(own)) : [];
+  if (common.length === 0) return record;
+  const lineage = lineageText([...lineageOf(own).slice(0, -1), ...common].slice(-MAX_TERMS));
+  return {
+    ...record,
+    metadata: { ...record.metadata, annotations: { ...record.metadata.annotations, [LINEAGE]: lineage } },
+  };
+}
+
+export const leaseIn = ({ lease, leases }: Group, volume: string): Lease | undefined =>
+  lease && viewOf(lease, leases.get(volume));
+
+/** The volumes that belong with this one but have no record in common: 0.3.0 grouped them, or their group grows. */
+export const siblingsOf = ({ name, leases, volumes }: Group): string[] =>
+  [...leases].flatMap(([one, lease]) => (!volumes.includes(one) && groupOf(lease).includes(name) ? one : []));
+
+/** The Lease of a sibling with which a node has begun a failover that this volume has yet to follow. */
+export const takenSibling = (group: Group): Lease | undefined =>
+  siblingsOf(group)
+    // Two nodes that have begun at once must not wait for each other.
+    .filter((one) => !followersOf(group.lease).includes(one))
+    .map((one) => group.leases.get(one))
+    .filter((one) => stateOf(one) !== 'given-up')
+    .find((one) => followersOf(one).includes(group.name) && lastHolderOf(one) !== lastHolderOf(group.lease));
+
+/** What this machine has of a member, and the record as it applies to that. */
 export interface Survey {
   readonly volume: string;
   readonly lease: Lease | undefined;
   readonly local: Local;
-  readonly idleMs: number;
 }
 
-export interface GroupStep {
-  readonly step: Claimed;
-  /** To be noted in the Lease by the write that takes it. */
-  readonly followers?: readonly string[];
-  /** This volume is to be taken first. */
-  readonly first?: string;
-  /** These volumes of this node were given up, and are to be set aside first, so that they are made from snapshots. */
-  readonly stale?: readonly string[];
+export type GroupStep =
+  | Exclude<Claimed, { type: 'take' }>
+  /** `restored` are made from their snapshots, and the other members are used as they are. */
+  | { readonly type: 'take'; readonly members: readonly Survey[]; readonly restored: SnapshotSet };
+
+/** Data that is deleted, or lost on every machine, must not hold up the rest of its group. */
+const isLost = ({ local }: Survey) => local.isReclaimed === true || (isMissing(local) && !local.hasOtherCopies);
+
+/** A node takes a group only if it could take each member. */
+export function planGroup(wanted: string, group: Group, surveys: readonly Survey[], idleMs: number): GroupStep {
+  const members = surveys.filter((one) => one.volume === wanted || !isLost(one));
+  const steps = members.map((one) => {
+    const step = planMember(one, group, idleMs);
+    if (step.type !== 'wait' || one.volume === wanted) return step;
+    return { ...step, why: `it moves together with volume ${one.volume}: ${step.why}` };
+  });
+  const waits = steps.filter((step) => step.type === 'wait');
+  if (waits[0]) return waits.find((step) => step.isRolledBack) ?? waits[0];
+  if (steps.every(({ type }) => type === 'held')) return { type: 'held' };
+  const newest = members.flatMap(({ volume, local }) => {
+    const number = newestOf(local.snapshots);
+    return number ? { volume, number } : [];
+  });
+  // The volumes of a disk are of one instant, and its snapshots are of another.
+  const hasOnlyVolumes = newest.length < members.length && members.every(({ local }) => local.hasVolume);
+  const isRestored = !hasOnlyVolumes && steps.some((step) => step.type === 'take' && step.from);
+  return { type: 'take', members, restored: isRestored ? newest : [] };
 }
 
-const planAlone = ({ lease, local, idleMs }: Survey) => planAcquisition(lease, local, idleMs);
-/** What only the last holder has was given up when the leader was taken. */
-const planAsFollower = (one: Survey) => planAlone({ ...one, local: { ...one.local, isLastGone: true } });
-const hasNoSnapshot = ({ local }: Survey) => local.snapshots.length === 0;
-const waitFor = (volume: string, why: string, forMs?: number): Claimed => ({
-  type: 'wait',
-  why: `it fails over together with volume ${volume}: ${why}`,
-  forMs,
-});
-
-/** The first Lease of a group decides between machines that want it at the same time. */
-export function planTogether(own: Survey, others: readonly Survey[]): GroupStep {
-  const { node } = own.local;
-  const leaseOf = (volume: string) => [own, ...others].find((one) => one.volume === volume)?.lease;
-  const leader = leaderOf(own.volume, leaseOf);
-  if (leader !== undefined) {
-    const taker = lastHolderOf(leaseOf(leader));
-    if (taker !== node) return { step: waitFor(leader, `node ${taker} has taken that`), first: leader };
-    if (wasGivenUp(leaseOf(leader))) return { step: waitFor(leader, 'that is taken first'), first: leader };
-    const isOld = others.some(({ volume, lease, local }) => volume === leader && lease && isRolledBack(lease, local));
-    return { step: isOld ? waitFor(leader, 'this disk is older than the one that took that') : planAsFollower(own) };
-  }
-  const [step, last] = [planAlone(own), lastHolderOf(own.lease)];
-  const siblings = others.filter(({ volume }) => siblingsOf(own.volume, leaseOf).includes(volume));
-  const unfinished = siblings.filter(({ volume }) => leaderOf(volume, leaseOf) === own.volume);
-  if (step.type !== 'take' || !own.lease || isHandedOver(own.lease, own.local)) return { step };
-  const mayGoBack = wasGivenUp(own.lease) || own.local.isLastGone === true;
-  const isSplit = siblings.some((one) => !unfinished.includes(one) && lastHolderOf(one.lease) !== last);
-  if (mayGoBack && isSplit) return planReunion(own, siblings, unfinished);
-  if (last === node) {
-    // The followers will be made from snapshots, and an old disk may have a volume that is newer than those.
-    const from = unfinished.length > 0 && wasGivenUp(own.lease) ? newestOf(own.local.snapshots) : step.from;
-    return { step: { ...step, from }, followers: unfinished.map(({ volume }) => volume) };
-  }
-  const party = siblings
-    .filter((one) => unfinished.includes(one) || lastHolderOf(one.lease) === last)
-    // Data that is lost for good must not hold up the rest.
-    .filter(({ local }) => !(local.isLastGone && isMissing(local)));
-  return planParty(own, step, party, unfinished);
-}
-
-/** `party` must be free to take with `own`. */
-function planParty(own: Survey, step: Claimed, party: readonly Survey[], unfinished: readonly Survey[]): GroupStep {
-  for (const one of party) {
-    const theirs = unfinished.includes(one) ? planAsFollower(one) : planAlone(one);
-    if (theirs.type === 'wait') return { step: waitFor(one.volume, theirs.why, theirs.forMs) };
-    // Volumes from before their first snapshot are of one instant only with each other.
-    if (hasNoSnapshot(own) && hasNoSnapshot(one) && theirs.type === 'take') continue;
-    if (hasNoSnapshot(own)) return { step: waitFor(one.volume, 'this disk is older than their first copy') };
-    if (theirs.type === 'held' || !theirs.from)
-      return { step: waitFor(one.volume, 'its last writes are being set aside') };
-  }
-  const followers = party.map(({ volume }) => volume).sort();
-  const [first] = followers;
-  if (first === undefined || first > own.volume || unfinished.length > 0) return { step, followers };
-  return { step: waitFor(first, 'that is taken first'), first };
-}
-
-/**
- * An interrupted move leaves the members with different last holders, at one instant. A member whose newest data is no
- * longer waited for may go back to an earlier one, so it is taken only where the rest can be taken too.
- */
-function planReunion(own: Survey, siblings: readonly Survey[], unfinished: readonly Survey[]): GroupStep {
-  const isMine = ({ lease }: Survey) => lastHolderOf(lease) === own.local.node;
-  const isLost = (one: Survey) =>
-    isMissing(one.local) && (isMine(one) || one.local.isLastGone || wasGivenUp(one.lease));
-  const present = siblings.filter((one) => !isLost(one));
-  const old = present.find((one) => isMine(one) && one.lease && isRolledBack(one.lease, one.local));
-  if (old) return { step: waitFor(old.volume, 'its data on this machine is older than what it had before') };
-  const stale = present.filter((one) => isMine(one) && wasGivenUp(one.lease));
-  const others = present.filter((one) => !stale.includes(one) && (!isMine(one) || unfinished.includes(one)));
-  // An old disk may have volumes that are newer than its snapshots.
-  const party = [...others, ...stale.map((one) => ({ ...one, local: { ...one.local, hasVolume: false } }))];
-  const [from, [member]] = [newestOf(own.local.snapshots), party];
-  if (!member) return { step: planAlone(own) };
-  if (!from) return { step: waitFor(member.volume, 'this disk is older than their first copy') };
-  // Volumes are locked in the order of their names.
-  const first = stale.find(({ volume }) => volume < own.volume)?.volume;
-  if (first !== undefined) return { step: waitFor(first, 'that is taken first'), first };
-  return { ...planParty(own, { type: 'take', from }, party, unfinished), stale: stale.map(({ volume }) => volume) };
+function planMember({ lease, local }: Survey, group: Group, idleMs: number): Claimed {
+  const [last, taker] = [lastHolderOf(lease), lastHolderOf(takenSibling(group))];
+  if (taker === local.node) return planAcquisition(lease, { ...local, isLastGone: true }, idleMs);
+  if (taker !== undefined) return wait(`node ${taker} has taken another volume of its pod`);
+  const step = planAcquisition(lease, local, idleMs);
+  if (step.type !== 'take' || last === local.node || local.isLastGone) return step;
+  // The last holder could go on with the later writes to a sibling.
+  const hasLaterWrites = (one: Lease | undefined) =>
+    lastHolderOf(one) === last && isOpen(one) && stateOf(one) !== 'rolled-back';
+  if (!isOpen(lease) || !siblingsOf(group).some((other) => hasLaterWrites(group.leases.get(other)))) return step;
+  return wait(`the volumes of its pod have no common Lease yet: they wait for node ${last}, until its Node is deleted`);
 }

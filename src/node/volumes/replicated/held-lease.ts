@@ -1,15 +1,19 @@
 /**
- * Manages one Lease while this agent holds it: records snapshots in it, and renews it by a proof (`liveness.ts`) or, if
- * something has changed, by a write. The volume's writers are frozen while it is expired, and killed when it is lost.
+ * Manages the record of one group while this agent holds it: notes snapshots in it, and renews it by a proof
+ * (`liveness.ts`) or, if something has changed, by a write. The members are fixed. `tenure-state.ts` has the states.
  */
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import type { LeaseNotes } from '../../../api/storage/lease-notes.js';
+import { markOf, type LeaseNotes } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
+import { allEnded, lineageFrom, unmirrored, type GroupWriter } from './group-writer.js';
+import { isSameGroup, leaseIn, type Group } from './groups.js';
 import {
+  abandonedAt,
   changeOf,
   isChallenged,
+  isMissing,
   isRolledBack,
   isUnfenced as hasUnfencedMark,
   leastOf,
@@ -25,8 +29,12 @@ import { isRefusal, type LeaseWriter } from './lease-writer.js';
 import { continued, withHead, type Lineage } from './lineage.js';
 import type { Liveness } from './liveness.js';
 import { compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';
+import { nextState, type TenureEvent, type TenureState } from './tenure-state.js';
 
-export type OnDisk = Pick<Local, 'hasVolume' | 'snapshots' | 'lineage' | 'isReadOnly' | 'isShared' | 'isDevice'>;
+export type OnDisk = Pick<
+  Local,
+  'hasVolume' | 'snapshots' | 'lineage' | 'isReadOnly' | 'isCsi' | 'isDevice' | 'isReclaimed' | 'hasOtherCopies'
+>;
 
 export interface HeldLeaseDeps {
   readonly clock: Clock;
@@ -55,8 +63,11 @@ export interface HeldLeaseDeps {
 
 interface Deps extends HeldLeaseDeps {
   readonly writer: LeaseWriter;
+  readonly groups: GroupWriter;
   readonly termId: () => string;
   readonly onEnd: () => void;
+  /** This agent has begun the term, and has not adopted it. */
+  readonly isTaken: boolean;
   /** Whether this machine is no longer a registered peer. */
   readonly isSelfRemoved: () => boolean;
 }
@@ -69,13 +80,14 @@ const ANSWERING_MS = 30_000;
 const PROGRESS_MS = 7_000;
 
 export class HeldLease {
-  /** What `WriteLeases.grants` was when a pod last got the volume. */
-  grant = 0;
-  /** The value to write with the next renewal. */
-  least: SnapshotNumber | undefined;
   notes: LeaseNotes = {};
+  /** The members of which this machine had no data when it looked. */
+  readonly missing = new Set<string>();
+  /** By member, the least snapshot to write with the next renewal. The highest counts. */
+  readonly minSnapshots = new Map<string, SnapshotNumber>();
   /** {@link least} is never written lower than this. */
   private floor: SnapshotNumber | undefined;
+  private state: TenureState = 'checking';
   private lineage: Lineage;
   private wantedTerm = 0;
   /** The term whose lineage is on the disk. */
@@ -88,31 +100,32 @@ export class HeldLease {
   /** When the latest write was answered with success; undefined while one may still take effect. */
   private writtenMs: number | undefined;
   private challengedMs = -Infinity;
-  /** The agent stops, and no renewal thaws the writers any more. */
-  private isFrozenForGood = false;
   /** Undefined until the disk was compared with the Lease. Renewals do not wait for that. */
-  private found: { readonly isShared: boolean } | undefined;
+  private found: { readonly isCsi: boolean } | undefined;
   private checking: Promise<void> | undefined;
-  private isRenewing = false;
-  private isStopping = false;
-  private isPaused = false;
-  private isReported = false;
-  /** The Lease may have been released; that is unknown until the next renewal. */
-  private isReleasing = false;
-  private isAbandoning = false;
-  private isOver = false;
+  private renewing: Promise<unknown> | undefined;
   private lastFailure = 'no answer';
   private readonly writes = new KeyedMutex();
 
   /** @param isUnfenced the Lease is marked unfenced, and no write that removes the mark has been sent. */
   constructor(
     private readonly deps: Deps,
-    private readonly volume: string,
-    private lease: Lease,
+    public group: Group,
     private isUnfenced: boolean,
   ) {
-    this.least = leastOf(lease);
-    this.lineage = lineageOf(lease);
+    this.lineage = lineageOf(group.lease);
+  }
+
+  private get lease(): Lease {
+    return this.group.lease ?? { metadata: {} };
+  }
+
+  private get isOver(): boolean {
+    return this.state === 'ended';
+  }
+
+  get least(): SnapshotNumber | undefined {
+    return newestOf([...this.minSnapshots.values()]) ?? leastOf(this.lease);
   }
 
   get term(): number {
@@ -127,11 +140,13 @@ export class HeldLease {
   }
 
   get isRenewed(): boolean {
-    return !this.isReleasing && this.deps.clock.monotonicMs() - (this.renewedMs ?? -Infinity) < VOLUME_FENCE_MS;
+    return (
+      this.state !== 'releasing' && this.deps.clock.monotonicMs() - (this.renewedMs ?? -Infinity) < VOLUME_FENCE_MS
+    );
   }
 
   get isValid(): boolean {
-    return !this.isOver && !this.isStopping && this.leftMs > 0;
+    return !this.isOver && this.state !== 'fencing' && this.leftMs > 0;
   }
 
   /** Valid, and the data here is what the Lease speaks of. */
@@ -139,62 +154,62 @@ export class HeldLease {
     return this.isValid && this.found !== undefined;
   }
 
-  async isReadyForPod(): Promise<boolean> {
-    if (this.isValid) await this.checkDisk();
-    const mayWrite = () => this.isUsable && !this.isReleasing && !this.isAbandoning;
-    return mayWrite() && (await this.deps.local(this.volume)).hasVolume && mayWrite();
+  /** No member is written before all are made from their snapshots. */
+  async isReadyForPod(volume: string): Promise<boolean> {
+    if (this.isValid) await this.prepare();
+    const mayWrite = () => this.isValid && this.state === 'writing';
+    if (!mayWrite()) return false;
+    for (const [one, disk] of await this.disks())
+      if (!disk.hasVolume && (one === volume || !(isMissing(disk) || disk.isReclaimed))) return false;
+    this.missing.delete(volume);
+    return mayWrite();
   }
 
   /** This agent has just begun the term. */
-  async taken(askedMs: number, isShared: boolean): Promise<void> {
-    this.found = { isShared };
-    await this.inTurn(() => this.renewed(askedMs));
+  taken(askedMs: number): Promise<void> {
+    return this.inTurn(() => this.renewed(askedMs));
   }
 
   /** Renews now. Throws when the API does not answer. */
   async confirm(): Promise<void> {
-    await this.checkDisk();
+    await this.prepare();
     await this.inTurn(() => this.renew());
   }
 
   /** Must be called twice a second. */
   check(): void {
     const { clock, log } = this.deps;
-    const { volume, renewedMs } = this;
-    if (renewedMs !== undefined && this.leftMs <= 0 && !this.isStopping && !this.isPaused)
+    const { group, renewedMs } = this;
+    if (renewedMs !== undefined && this.leftMs <= 0 && this.apply('expired'))
       void this.pause(`its Lease could not be renewed for ${VOLUME_FENCE_MS / 1000} s (${this.lastFailure})`);
-    if (!this.found && !this.checking) {
-      this.checkDisk().catch((error: unknown) =>
-        log.debug('failed to read a volume', { volume, error: errorText(error) }),
+    if (!this.checking) {
+      this.prepare().catch((error: unknown) =>
+        log.debug('failed to check a volume', { volume: group.name, error: errorText(error) }),
       );
     }
     // This is not left to the next renewal, which may be waiting for a response that never comes.
     if (this.isUnfenced) void this.fenceIfReplaceable();
-    if (this.isRenewing || (renewedMs !== undefined && clock.monotonicMs() - renewedMs < VOLUME_RENEW_MS)) return;
-    this.isRenewing = true;
-    void this.tryToRenew(true).finally(() => (this.isRenewing = false));
-  }
-
-  /** Freezes the writers for as long as this agent lives. */
-  async freeze(): Promise<void> {
-    this.isFrozenForGood = true;
-    await this.deps.onRenewed(this.volume, 0);
-    await this.deps.pauseWriters(this.volume);
+    if (renewedMs === undefined || clock.monotonicMs() - renewedMs >= VOLUME_RENEW_MS)
+      this.renewing ??= this.tryToRenew(true).finally(() => (this.renewing = undefined));
   }
 
   /** Gives an unfenced volume a deadline if this machine is no longer in every majority, as when it was removed. */
   async fenceIfReplaceable(): Promise<void> {
     if (this.isOver || this.deps.isInEveryMajority()) return;
     await this.armGuard().catch((error: unknown) => {
-      this.deps.log.error('failed to set the deadline of a volume', { volume: this.volume, error: errorText(error) });
+      this.deps.log.error('failed to set the deadline of a volume', {
+        volume: this.group.name,
+        error: errorText(error),
+      });
     });
   }
 
-  surpass(term: number): void {
+  raiseTerm(term: number): void {
     this.wantedTerm = Math.max(this.wantedTerm, term + 1);
   }
 
   async record({ term, count }: SnapshotNumber): Promise<boolean> {
+    await this.prepare();
     if (this.lineage.at(-1)?.term !== term) return false;
     this.lineage = withHead(this.lineage, count);
     const isRecorded = () => lineageOf(this.lease).some((one) => one.term === term && one.count >= count);
@@ -204,8 +219,8 @@ export class HeldLease {
   }
 
   /** Resolves when no older snapshot can take over any more. */
-  async insist(number: SnapshotNumber): Promise<void> {
-    this.floor = number;
+  async commitMinSnapshot(number: SnapshotNumber): Promise<void> {
+    this.floor = newestOf([number, this.floor ?? number]);
     // The first write fails if another client has annotated the Lease.
     for (let tries = 0; tries < 2; tries++) {
       await this.inTurn(() => this.renew());
@@ -215,58 +230,73 @@ export class HeldLease {
     throw new Error('its Lease was changed meanwhile');
   }
 
-  release(final: SnapshotNumber | undefined, isComplete: boolean): Promise<void> {
+  release(final: SnapshotNumber | undefined, incomplete?: 'true'): Promise<void> {
+    const { log, onReleased, writer } = this.deps;
     return this.inTurn(async () => {
-      // A machine has other data under a number that is as high.
+      // A copy has a later term, so the Lease must be renewed with a higher one before it is released.
       if (this.isOver || (final && final.term < this.wantedTerm)) return;
-      const wasReleasing = this.isReleasing;
-      this.isReleasing = true;
+      const isFirstTry = this.apply('release');
       this.writtenMs = undefined;
       try {
-        if (!(await this.deps.writer.release(this.volume, releasedLease(this.lease, final, isComplete)))) return;
+        await this.forEach((volume) => writer.receipts.asking(volume, undefined, false), 1);
+        if (!(await writer.release(this.group.name, releasedLease(this.lease, final, incomplete)))) return;
       } catch (error) {
-        if (isRefusal(error)) this.isReleasing = wasReleasing;
+        if (isRefusal(error) && isFirstTry) this.apply('release-refused');
         throw error;
       }
       this.close();
-      const unguarded = this.deps.onReleased(this.volume);
-      if (!this.isAbandoning) return unguarded;
+      const unguarded = this.forEach(onReleased);
+      if (!incomplete) return unguarded;
       // The guard makes a fenced volume read-only first, and a pool that hangs must not keep the pods here.
       unguarded.catch((error: unknown) =>
-        this.deps.log.warn('failed to release the guard of a volume', { volume: this.volume, error: errorText(error) }),
+        log.warn('failed to release the guard of a volume', { volume: this.group.name, error: errorText(error) }),
       );
     });
   }
 
-  /** No pod gets the volume between the end of its writers and its release. */
-  async abandon(stopWriters: () => Promise<void>): Promise<void> {
-    this.isAbandoning = true;
+  /** No pod gets a volume between the end of its writers and its release. */
+  async abandon(stopWriters: (volume: string) => Promise<void>): Promise<void> {
+    if (!this.apply('kill')) return;
     try {
-      await stopWriters();
-      await this.release(leastOf(this.lease), false);
+      await this.forEach(stopWriters);
+      const final = abandonedAt(this.lease);
+      if (final) await this.release(final, 'true');
     } finally {
-      this.isAbandoning = false;
+      this.apply('kill-failed');
     }
   }
 
-  /** Renews no more, because a new term is about to begin from that version of the Lease. */
-  end(lease: Lease | undefined): Promise<void> {
+  /** Renews no more, and leaves the writers their deadline. They are killed if `current` is not this agent's. */
+  end(current?: Group): Promise<void> {
     return this.inTurn(async () => {
       if (this.isOver) return;
-      if ((await this.deps.writer.authorOf(this.volume, lease)) !== 'self') return this.lose(lease);
+      if (current && (await this.deps.writer.authorOf(current.name, current.lease)) !== 'self')
+        return this.lose(current.lease);
       await this.armGuard();
       this.close();
     });
   }
 
-  /** Whoever has the volume may create the Lease again at once. */
-  deleted(): void {
+  /** Like {@link end}, but unfenced writers get no deadline. The caller's writes must keep the mark. */
+  endUnfenced(): Promise<void> {
+    return this.inTurn(() => Promise.resolve(this.close()));
+  }
+
+  /** Whoever has the volume may create its Lease again at once. The other members are adopted again. */
+  deleted(volume: string): void {
     this.close();
-    if (this.isUnfenced) void this.fence('its Lease was deleted');
+    if (this.isUnfenced) void this.fence('its Lease was deleted', [volume]);
+  }
+
+  /** Returns whether the state has changed. */
+  private apply(event: TenureEvent): boolean {
+    const before = this.state;
+    this.state = nextState(before, event, this.found !== undefined);
+    return this.state !== before;
   }
 
   private close(): void {
-    this.isOver = true;
+    this.apply('end');
     this.deps.onEnd();
   }
 
@@ -274,28 +304,44 @@ export class HeldLease {
     return this.writes.take('', work);
   }
 
-  private checkDisk(): Promise<void> {
-    if (this.found) return Promise.resolve();
-    return (this.checking ??= this.compareWithDisk().finally(() => (this.checking = undefined)));
+  private forEach(work: (volume: string) => Promise<void>, from = 0): Promise<void> {
+    return allEnded(this.group.volumes.slice(from).map((volume) => work(volume)));
   }
 
-  private async compareWithDisk(): Promise<void> {
-    const local = await this.deps.local(this.volume);
-    if (isRolledBack(this.lease, local)) {
-      return this.inTurn(async () => {
-        if (this.isOver) return;
-        await this.fence('its data is older than what this machine had before');
-        await this.deps.writer.receipts.disown(this.volume);
-        this.close();
-      });
+  private async disks(): Promise<Map<string, OnDisk>> {
+    return new Map(
+      await Promise.all(this.group.volumes.map(async (one) => [one, await this.deps.local(one)] as const)),
+    );
+  }
+
+  /** Compares the disk with the Lease once, and brings the mirrors up to date. */
+  prepare(): Promise<void> {
+    if (this.found && unmirrored(this.group).length === 0) return Promise.resolve();
+    return (this.checking ??= this.checkAndMirror().finally(() => (this.checking = undefined)));
+  }
+
+  private async checkAndMirror(): Promise<void> {
+    const disks = await this.disks();
+    const isOld = ([volume, disk]: [string, OnDisk]) =>
+      !disk.isReclaimed && isRolledBack(leaseIn(this.group, volume) ?? this.lease, disk);
+    const mirror = async () => {
+      if (!this.isOver) this.group = await this.deps.groups.mirror(this.group, disks);
+    };
+    // The lineage of a term that this agent has begun came from these disks, and the mirrors have yet to get it.
+    if (!this.found && !this.deps.isTaken && [...disks].some(isOld))
+      return this.inTurn(() => this.drop('its data is older than what this machine had before'));
+    if (unmirrored(this.group).length > 0) await this.inTurn(mirror);
+    if (!this.found) {
+      const { snapshots = [], lineage = [], isCsi = false } = disks.get(this.group.name) ?? {};
+      const newest = newestOf(snapshots);
+      // If the Lease was restored from a backup, the replicator requests a later term, which comes with a lineage.
+      if (this.lineage.length === 0 && !isCsi && (newest?.term ?? 0) <= this.term)
+        this.lineage = continued(lineage, newest, this.term, this.deps.termId());
+      for (const [volume, disk] of disks) if (isMissing(disk)) this.missing.add(volume);
+      this.found = { isCsi };
+      this.apply('checked');
     }
-    const newest = newestOf(local.snapshots);
-    // If the Lease was restored from a backup, the replicator requests a later term, which comes with a lineage.
-    if (this.lineage.length === 0 && !local.isShared && (newest?.term ?? 0) <= this.term)
-      this.lineage = continued(local.lineage ?? [], newest, this.term, this.deps.termId());
-    // A machine without the data must not get the lineage, or a backup that it loads would pass for the same data.
-    if (!newest && !local.hasVolume) this.savedTerm = this.term;
-    this.found = { isShared: local.isShared === true };
+    if (this.isRenewed) this.saveLineages();
   }
 
   /** False when the API did not answer. */
@@ -305,7 +351,7 @@ export class HeldLease {
       return true;
     } catch (error) {
       this.lastFailure = errorText((error instanceof Error && error.cause) || error);
-      this.deps.log.debug('failed to renew a volume lease', { volume: this.volume, error: errorText(error) });
+      this.deps.log.debug('failed to renew a volume lease', { volume: this.group.name, error: errorText(error) });
       return false;
     }
   }
@@ -314,7 +360,7 @@ export class HeldLease {
   private terms() {
     const { clock, isInEveryMajority, mayBeQuiet } = this.deps;
     // A driver's volume is detached from a node whose Lease has run out, so its writers always stop.
-    const isUnfenced = isInEveryMajority() && (this.found ? !this.found.isShared : this.isUnfenced);
+    const isUnfenced = isInEveryMajority() && (this.found ? !this.found.isCsi : this.isUnfenced);
     const isAnswering = clock.monotonicMs() - this.challengedMs < ANSWERING_MS;
     return {
       term: Math.max(this.term, this.wantedTerm),
@@ -322,7 +368,8 @@ export class HeldLease {
       least: newestOf([this.least, this.floor].filter((one) => one !== undefined)),
       notes: this.notes,
       isUnfenced,
-      isQuiet: this.found?.isShared === false && !isAnswering && mayBeQuiet?.(this.volume) === true,
+      isQuiet: this.found?.isCsi === false && !isAnswering && this.group.volumes.every((one) => mayBeQuiet?.(one)),
+      mark: this.group.volumes.length > 1 ? markOf(this.lease) : undefined,
     };
   }
 
@@ -335,7 +382,7 @@ export class HeldLease {
     const change = changeOf(lease, terms);
     const canWait = change === 'progress' && clock.monotonicMs() - writtenMs < PROGRESS_MS;
     if (!terms.isQuiet || terms.isUnfenced !== this.isUnfenced || !(change === 'none' || canWait)) return false;
-    const proof = await liveness?.prove(this.volume, Math.max(writtenMs, renewedMs + 1));
+    const proof = await liveness?.prove(this.group.name, Math.max(writtenMs, renewedMs + 1));
     // A store that was restored from a backup can reuse a version.
     const versionOf = (one: Lease | undefined) => `${one?.metadata.resourceVersion} ${one?.spec?.renewTime}`;
     if (!proof?.lease || this.isOver || versionOf(proof.lease) !== versionOf(lease) || !needsChallenge(proof.lease))
@@ -346,13 +393,11 @@ export class HeldLease {
 
   private async renew(mayRepeat = true): Promise<void> {
     const { clock, writer, local, termId, isInEveryMajority } = this.deps;
-    const { volume } = this;
+    const volume = this.group.name;
     if (this.isOver) return;
     const term = Math.max(this.term, this.wantedTerm);
-    if (term > this.term && this.lineage.at(-1)?.term !== term) {
-      const { lineage = [], snapshots } = await local(volume);
-      this.lineage = continued(lineage, newestOf(snapshots.filter((one) => one.term < term)), term, termId());
-    }
+    if (term > this.term && this.lineage.at(-1)?.term !== term)
+      this.lineage = lineageFrom(await local(volume), term, termId());
     const { isUnfenced } = this.terms();
     if (!isUnfenced) await this.armGuard();
     const askedMs = clock.monotonicMs();
@@ -360,17 +405,20 @@ export class HeldLease {
     const written = await writer.hold(volume, this.lease, { ...this.terms(), term, isUnfenced });
     if (this.isOver) return;
     if (written) {
-      this.lease = written;
+      this.group = { ...this.group, lease: written };
       this.writtenMs = clock.monotonicMs();
       this.isUnfenced = isUnfenced && isInEveryMajority();
       return this.renewed(askedMs);
     }
-    const lease = await writer.read(volume);
-    if (!lease || (await writer.authorOf(volume, lease)) !== 'self') return this.lose(lease);
-    this.lease = lease;
+    const group = await writer.readGroup(volume);
+    const { name, lease } = group;
+    if (!lease || (await writer.authorOf(name, lease)) !== 'self') return this.lose(lease);
+    // A write that changed the group has taken effect late. The new group is adopted instead.
+    if (!isSameGroup(this.group, group)) return this.armGuard().then(() => this.close());
+    this.group = group;
     if (isChallenged(lease)) this.challengedMs = clock.monotonicMs();
     // The version changes in a partition, and frozen writers should not wait for the next check.
-    if ((this.isPaused || isChallenged(lease)) && mayRepeat) await this.renew(false);
+    if ((this.state === 'frozen' || isChallenged(lease)) && mayRepeat) await this.renew(false);
   }
 
   /** Must run before any write that removes the "unfenced" mark: from then on, other nodes may time out the Lease. */
@@ -379,74 +427,84 @@ export class HeldLease {
     if (!this.isUnfenced) {
       // An earlier agent may have removed the deadline, and a full disk may have cost its receipt.
       if (this.renewedMs === undefined && hasUnfencedMark(this.lease))
-        await ensureDeadline(this.volume, VOLUME_FENCE_MS);
+        await this.forEach((volume) => ensureDeadline(volume, VOLUME_FENCE_MS));
       return;
     }
     const nowMs = clock.monotonicMs();
     // The mark does not protect a removed peer, so the others count from its last renewal.
     const sinceMs = isSelfRemoved() ? (this.renewedMs ?? nowMs) : nowMs;
-    await onRenewed(this.volume, Math.max(0, VOLUME_FENCE_MS - (nowMs - sinceMs)));
+    await this.forEach((volume) => onRenewed(volume, Math.max(0, VOLUME_FENCE_MS - (nowMs - sinceMs))));
     this.renewedMs = sinceMs;
     this.isUnfenced = false;
   }
 
   private async renewed(askedMs: number): Promise<void> {
-    const { clock, log, onRenewed, saveLineage } = this.deps;
-    const { volume, term } = this;
+    const { clock, onRenewed } = this.deps;
     const leftMs = this.isUnfenced ? Infinity : VOLUME_FENCE_MS - (clock.monotonicMs() - askedMs);
     // The callback runs first, so that any writer from now on is certain to be fenced.
-    if (leftMs > 0 && !this.isFrozenForGood) await onRenewed(volume, leftMs);
+    if (leftMs > 0) await this.forEach((volume) => onRenewed(volume, leftMs));
     this.renewedMs = askedMs;
-    this.isReleasing = this.isReported = this.isPaused = false;
     this.lastFailure = 'no answer';
-    const lineage = lineageOf(this.lease);
-    if (!this.found || lineage.length === 0 || this.savedTerm === term) return;
-    // A pod must be able to start on a full pool, and a renewal must not wait for a slow one.
+    this.apply('renewed');
+    this.saveLineages();
+  }
+
+  /** A pod must be able to start on a full pool, and a renewal must not wait for a slow one. */
+  private saveLineages(): void {
+    const { group, term } = this;
+    if (!this.found || this.isOver || this.savedTerm === term) return;
+    if (lineageOf(this.lease).length === 0 || unmirrored(group).length > 0) return;
     this.savedTerm = term;
-    saveLineage(volume, lineage).catch((error: unknown) => {
+    this.forEach(async (volume) => {
+      // A machine without the data must not get the lineage, or a backup that it loads would pass for the same data.
+      if (this.missing.has(volume) && isMissing(await this.deps.local(volume))) return;
+      await this.deps.saveLineage(volume, lineageOf(leaseIn(group, volume)));
+    }).catch((error: unknown) => {
       this.savedTerm = undefined;
-      log.debug('failed to save the lineage of a volume', { volume, error: errorText(error) });
+      this.deps.log.debug('failed to save the lineage of a volume', { volume: group.name, error: errorText(error) });
     });
   }
 
   private async lose(lease: Lease | undefined): Promise<void> {
     if (this.isOver) return;
     const holder = lease?.spec?.holderIdentity ?? '';
-    const isClone = holder === this.lease.spec?.holderIdentity;
-    if (holder) this.deps.log.warn('another node took over a volume lease', { volume: this.volume, holder });
-    // No pod has a volume that this agent was giving back.
-    this.isReported ||= this.isReleasing;
-    const taker = isClone ? 'another running instance of this node' : `node ${holder}`;
-    await this.fence(holder ? `${taker} holds its Lease` : 'its Lease was released or deleted');
-    await this.deps.writer.receipts.disown(this.volume);
+    if (!lease && this.group.volumes.length > 1) return this.deleted(this.group.name);
+    if (holder) this.deps.log.warn('another node took over a volume lease', { volume: this.group.name, holder });
+    const taker =
+      holder === this.lease.spec?.holderIdentity ? 'another running instance of this node' : `node ${holder}`;
+    await this.drop(holder ? `${taker} holds its Lease` : 'its Lease was released or deleted');
+  }
+
+  private async drop(why: string): Promise<void> {
+    if (this.isOver) return;
+    await this.fence(why);
+    await this.forEach((volume) => this.deps.writer.receipts.disown(volume));
     this.close();
   }
 
   private async pause(why: string): Promise<void> {
-    const { volume } = this;
-    this.isPaused = true;
+    const { log, onPaused, pauseWriters } = this.deps;
     try {
-      await this.deps.pauseWriters(volume);
-      this.deps.onPaused(volume, why);
+      await this.forEach((volume) => pauseWriters(volume).then(() => onPaused(volume, why)));
     } catch (error) {
-      this.deps.log.warn('failed to freeze the writers of a volume', { volume, error: errorText(error) });
-      if (!this.isOver && this.leftMs <= 0) await this.fence(why);
-      this.isPaused = false;
+      log.warn('failed to freeze the writers of a volume', { volume: this.group.name, error: errorText(error) });
+      if (!this.isOver && this.leftMs <= 0) this.apply((await this.fence(why)) ? 'killed' : 'kill-failed');
     }
   }
 
-  private async fence(why: string): Promise<void> {
-    const { volume } = this;
-    this.isStopping = true;
+  /** Returns whether the writers are dead. */
+  private async fence(why: string, volumes = this.group.volumes): Promise<boolean> {
+    const { log, onFenced, stopWriters } = this.deps;
+    // No pod has a volume that this agent was releasing.
+    const hadPods = this.state !== 'releasing';
+    this.apply('kill');
     this.isUnfenced = false;
     try {
-      await this.deps.stopWriters(volume);
-      if (!this.isReported) this.deps.onFenced(volume, why);
-      this.isReported = true;
+      await allEnded(volumes.map((volume) => stopWriters(volume).then(() => hadPods && onFenced(volume, why))));
+      return true;
     } catch (error) {
-      this.deps.log.error('failed to fence the writers of a volume', { volume, error: errorText(error) });
-    } finally {
-      this.isStopping = false;
+      log.error('failed to fence the writers of a volume', { volume: this.group.name, error: errorText(error) });
+      return false;
     }
   }
 }

@@ -18,7 +18,7 @@ import { copyStateOf } from '../../../api/storage/current-copies.js';
 import { isReady } from '../../../api/readiness.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Lister } from '../../../client/informer.js';
-import { isUnfenced } from './lease-plan.js';
+import { beyond, isUnfenced } from './lease-plan.js';
 import type { Replicator } from './replicator.js';
 import type { SnapshotNumber } from './snapshot-number.js';
 import type { WriteLeases } from './write-leases.js';
@@ -33,7 +33,7 @@ export interface LastCopiesDeps {
   readonly isRestarting?: () => Promise<boolean>;
   /** Resolves when containers can be frozen without blocking their runtime. */
   readonly beforeFreeze?: () => Promise<void>;
-  readonly leases: Pick<WriteLeases, 'holding' | 'leaseOf' | 'freeze' | 'insist'>;
+  readonly leases: Pick<WriteLeases, 'holding' | 'leaseOf' | 'freeze' | 'commitMinSnapshot'>;
   readonly replicator: Pick<Replicator, 'copyNow' | 'newestCopy' | 'reportAll'>;
 }
 
@@ -69,7 +69,7 @@ export class LastCopies implements Service {
     const protect = async ({ volume, term, canCopy }: (typeof exposed)[number]) => {
       const last = !comesBack && canCopy ? await this.copy(volume) : undefined;
       // A second copy that is slower must not take over either.
-      const written = leases.insist(volume, last ?? { term: term + 1, count: 0 });
+      const written = leases.commitMinSnapshot(volume, last ?? beyond(term));
       await waitAtMost(clock, WRITE_MS, written).catch((error: unknown) =>
         log.warn('failed to protect the last writes of a volume', { volume, error: errorText(error) }),
       );

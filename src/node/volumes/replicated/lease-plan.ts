@@ -25,6 +25,7 @@ import {
   FOLLOWERS,
   GROUP,
   isUnchanged,
+  RECORD,
   UNCHANGED,
   writesSince,
   type LeaseNotes,
@@ -42,6 +43,9 @@ export const VOLUME_TAKEOVER_MS = 12_000;
 export const VOLUME_CHALLENGE_MS = 10_000;
 /** Nobody can renew without a majority. Once there is one again, the holder gets this long to rejoin and renew. */
 export const VOLUME_GRACE_MS = 8_000;
+
+/** A disk that was rolled back leaves the volume to newer copies for this long. */
+const ROLLED_BACK_MS = 20_000;
 
 /** The snapshot that has all of a volume that was given back. */
 export const FINAL_SNAPSHOT = 'volumes.skein.dev/final-snapshot';
@@ -68,7 +72,8 @@ export const QUIET = 'volumes.skein.dev/quiet';
 /** The time at which another node or boot asked the holder of a quiet Lease to renew it by a write. */
 export const CHALLENGED = 'volumes.skein.dev/challenged';
 /**
- * The volume was given back because its pool failed, and the last holder has writes that {@link FINAL_SNAPSHOT} lacks.
+ * There were writes that {@link FINAL_SNAPSHOT} lacks. The value is `rolled-back` if the last holder's disk has lost
+ * them, and `true` if its pool has failed.
  */
 export const INCOMPLETE = 'volumes.skein.dev/incomplete';
 
@@ -122,12 +127,29 @@ export function idleMsOf(lease: Lease, ageMs: number): number {
   return isChallenged(lease) ? ageMs + VOLUME_TAKEOVER_MS - VOLUME_CHALLENGE_MS : 0;
 }
 
-export const isIncomplete = (lease: Lease): boolean =>
-  !lease.spec?.holderIdentity && noteOf(lease, INCOMPLETE) !== undefined;
+/** A Lease that was `given-up` has no final snapshot, so any copy may take it. */
+export type LeaseState = 'absent' | 'held' | 'unfenced' | 'released' | 'incomplete' | 'rolled-back' | 'given-up';
 
-/** Released without a final snapshot, so that any copy may take it. */
-export const wasGivenUp = (lease: Lease | undefined): boolean =>
-  lease !== undefined && !lease.spec?.holderIdentity && !finalSnapshotOf(lease);
+export function stateOf(lease: Lease | undefined): LeaseState {
+  if (!lease) return 'absent';
+  if (lease.spec?.holderIdentity) return isUnfenced(lease) ? 'unfenced' : 'held';
+  if (!finalSnapshotOf(lease)) return 'given-up';
+  const why = noteOf(lease, INCOMPLETE);
+  return why === undefined ? 'released' : why === 'rolled-back' ? why : 'incomplete';
+}
+
+/** Whether the last holder has neither handed the volume over nor given it up. */
+export const isOpen = (lease: Lease | undefined): boolean =>
+  !['absent', 'released', 'given-up'].includes(stateOf(lease));
+
+/** The snapshot that has all that was ever written, if the volume was released in order. */
+export const handedOverAt = (lease: Lease | undefined): SnapshotNumber | undefined =>
+  lease && stateOf(lease) === 'released' ? finalSnapshotOf(lease) : undefined;
+
+/** As the least snapshot, this lets no copy take over. */
+export const beyond = (term: number): SnapshotNumber => ({ term: term + 1, count: 0 });
+/** This lets any. */
+const ANY: SnapshotNumber = { term: 0, count: 0 };
 
 /** The oldest snapshot from which another machine may go on. */
 export function leastOf(lease: Lease): SnapshotNumber | undefined {
@@ -137,7 +159,7 @@ export function leastOf(lease: Lease): SnapshotNumber | undefined {
 }
 
 const isAtLeast = (newest: SnapshotNumber | undefined, least: SnapshotNumber | undefined): boolean =>
-  !least || (newest !== undefined && compareNumbers(newest, least) >= 0);
+  compareNumbers(newest ?? ANY, least ?? ANY) >= 0;
 
 /** The newest snapshot that the last holder is known to have had. No snapshot has the count 0. */
 export const newestKnownOf = (lease: Lease): SnapshotNumber | undefined =>
@@ -153,7 +175,7 @@ export interface Local {
   /** The pool refuses writes. */
   readonly isReadOnly?: boolean;
   /** The data is not on any machine, but where all reach it: a CSI driver's. */
-  readonly isShared?: boolean;
+  readonly isCsi?: boolean;
   /** Whoever holds it, or gave it back last, is no node of this cluster any more: what only it had is given up. */
   readonly isLastGone?: boolean;
   /** The holder is not among the registered peers. */
@@ -169,8 +191,10 @@ export interface Local {
   readonly connectedMs?: number;
   /** For how much longer the holder is expected to boot, after it went down together with this node. */
   readonly bootingMs?: number;
-  /** No ready machine has a newer snapshot than this one. */
-  readonly hasAskedCopies?: boolean;
+  /** Its claim was deleted, and its data goes to the trash. */
+  readonly isReclaimed?: boolean;
+  /** Another node is listed with a copy, and has not reported it as missing. */
+  readonly hasOtherCopies?: boolean;
 }
 
 export const isMissing = ({ hasVolume, snapshots }: Pick<Local, 'hasVolume' | 'snapshots'>): boolean =>
@@ -179,8 +203,8 @@ export const isMissing = ({ hasVolume, snapshots }: Pick<Local, 'hasVolume' | 's
 /**
  * Whether the disk of the last holder lacks a snapshot that it once had: it was restored from an image, or is a clone.
  */
-export const isRolledBack = (lease: Lease, local: Pick<Local, 'hasVolume' | 'snapshots' | 'isShared'>): boolean =>
-  !local.isShared && !isMissing(local) && !isAtLeast(newestOf(local.snapshots), newestKnownOf(lease));
+export const isRolledBack = (lease: Lease, local: Pick<Local, 'hasVolume' | 'snapshots' | 'isCsi'>): boolean =>
+  !local.isCsi && !isMissing(local) && !isAtLeast(newestOf(local.snapshots), newestKnownOf(lease));
 
 export type Claimed =
   | { readonly type: 'held' }
@@ -194,7 +218,7 @@ export type Claimed =
       readonly isRolledBack?: true;
     };
 
-const wait = (why: string, forMs?: number) => ({ type: 'wait', why, forMs }) as const;
+export const wait = (why: string, forMs?: number) => ({ type: 'wait', why, forMs }) as const;
 const AS_IT_IS = { type: 'take', from: undefined } as const;
 
 /** @param idleMs for how long the Lease is known not to have been renewed. */
@@ -217,14 +241,16 @@ function planFor(lease: Lease | undefined, local: Local, idleMs: number): Claime
     const graceMs = local.isLastGone ? 0 : VOLUME_GRACE_MS - (local.connectedMs ?? Infinity);
     const leftMs = Math.max(VOLUME_TAKEOVER_MS - idleMs, graceMs);
     if (leftMs > 0) return wait(why, leftMs);
-    if (!local.isShared && !local.isLastGone && !local.isLastRemoved && (local.bootingMs ?? 0) > 0)
+    if (!local.isCsi && !local.isLastGone && !local.isLastRemoved && (local.bootingMs ?? 0) > 0)
       return wait(`the cluster has just started, and node ${last} has the newest data: it gets some minutes to boot`);
   }
-  if (local.isShared) return AS_IT_IS;
+  if (local.isCsi) return AS_IT_IS;
   const newest = newestOf(local.snapshots);
   // A disk from before the first snapshot may be all that is left.
-  if (!newest && local.hasVolume && wasGivenUp(lease)) return AS_IT_IS;
+  if (!newest && local.hasVolume && stateOf(lease) === 'given-up') return AS_IT_IS;
   if (!newest) return wait(`this machine has no copy of the volume, node ${last} had it last`);
+  if (stateOf(lease) === 'rolled-back' && !isAtLeast(newest, newestKnownOf(lease)) && idleMs < VOLUME_TAKEOVER_MS)
+    return wait('another machine may have a newer copy', VOLUME_TAKEOVER_MS - idleMs);
   const isForeign = isOfOtherTerm(lineageOf(lease), positionOf(local.lineage ?? [], newest));
   if (local.isLastGone || (isAtLeast(newest, leastOf(lease)) && !isForeign)) return { type: 'take', from: newest };
   return wait(
@@ -240,18 +266,18 @@ function planReturn(lease: Lease, local: Local, idleMs: number): Claimed {
     return wait(`an earlier boot or a clone of node ${local.node} holds it`, VOLUME_TAKEOVER_MS - idleMs);
   const newest = newestOf(local.snapshots);
   const isOld = isRolledBack(lease, local);
-  // Once the copies have been queried, an old disk may be used wherever a copy of that age could be.
-  if (isOld && !(local.hasAskedCopies && isAtLeast(newest, leastOf(lease)))) {
+  const offeredMs = stateOf(lease) === 'rolled-back' ? ROLLED_BACK_MS - idleMs : ROLLED_BACK_MS;
+  if (isOld && (offeredMs > 0 || !isAtLeast(newest, leastOf(lease)))) {
     const why = 'the data on this machine is older than what it had before: the Events of its claim say more';
-    return { ...wait(why), isRolledBack: true };
+    return { ...wait(why, offeredMs > 0 ? Math.min(offeredMs, VOLUME_RENEW_MS) : undefined), isRolledBack: true };
   }
   if (!local.hasVolume) return { type: 'take', from: newest };
   return isHeld && !local.isOtherInstance && !isOld ? { type: 'held' } : AS_IT_IS;
 }
 
 /** Whether the volume was released with all its data, and this machine has that. */
-export function isHandedOver(lease: Lease, { snapshots }: Local): boolean {
-  const final = lease.spec?.holderIdentity || isIncomplete(lease) ? undefined : finalSnapshotOf(lease);
+function isHandedOver(lease: Lease, { snapshots }: Local): boolean {
+  const final = handedOverAt(lease);
   return final !== undefined && isAtLeast(newestOf(snapshots), final);
 }
 
@@ -260,7 +286,7 @@ export function isHandedOver(lease: Lease, { snapshots }: Local): boolean {
  * over.
  */
 export function leastAfterTaking(lease: Lease | undefined, local: Local, term: number): SnapshotNumber | undefined {
-  if (!lease || local.isShared) return undefined;
+  if (!lease || local.isCsi) return undefined;
   if (lastHolderOf(lease) === local.node) return leastOf(lease);
   return isHandedOver(lease, local) ? newestOf(local.snapshots) : { term, count: 0 };
 }
@@ -275,23 +301,26 @@ export interface Tenure {
   readonly least: SnapshotNumber | undefined;
   readonly isUnfenced: boolean;
   readonly isQuiet?: boolean;
+  /** See {@link RECORD}. */
+  readonly mark?: string | undefined;
   readonly notes?: LeaseNotes;
   readonly owner: OwnerReference | undefined;
 }
 
 export function heldLease(lease: Lease, tenure: Tenure): Lease {
   const { node, instance, renewTime, term, lineage, least, owner, notes = {} } = tenure;
-  const own = [LEAST_SNAPSHOT, LINEAGE, UNFENCED, INCOMPLETE, QUIET, CHALLENGED];
+  const own = [LEAST_SNAPSHOT, LINEAGE, UNFENCED, INCOMPLETE, QUIET, CHALLENGED, RECORD];
   const kept = Object.entries({ ...lease.metadata.annotations, ...notes }).filter(
     ([name, value]) => !own.includes(name) && (value !== '' || !(name in notes)),
   );
   const annotations: Record<string, string> = { ...Object.fromEntries(kept), [INSTANCE]: `${instance} ${renewTime}` };
   if (lineage.length > 0) annotations[LINEAGE] = lineageText(lineage);
   if (least) annotations[LEAST_SNAPSHOT] = numberText(least);
+  if (tenure.mark) annotations[RECORD] = `${renewTime} ${tenure.mark}`;
   const leastText = least ? numberText(least) : '';
   if (tenure.isUnfenced) annotations[UNFENCED] = leastText;
   if (tenure.isQuiet) annotations[QUIET] = `${renewTime} ${leastText}`;
-  if (tenure.isUnfenced || tenure.isQuiet) annotations[LEAST_SNAPSHOT] = numberText({ term: term + 1, count: 0 });
+  if (tenure.isUnfenced || tenure.isQuiet) annotations[LEAST_SNAPSHOT] = numberText(beyond(term));
   return {
     ...lease,
     metadata: { ...lease.metadata, annotations, ...(owner ? { ownerReferences: [owner] } : {}) },
@@ -332,17 +361,40 @@ export function changeOf(
   return isSameLeast && changed.length === 0 ? 'none' : 'progress';
 }
 
-export function releasedLease(lease: Lease, final: SnapshotNumber | undefined, isComplete = true): Lease {
+export function releasedLease(
+  lease: Lease,
+  final: SnapshotNumber | undefined,
+  incomplete?: 'true' | 'rolled-back',
+): Lease {
   const lineage = lineageOf(lease);
-  const notes = isComplete && final ? [GROUP] : [GROUP, FOLLOWERS, COPIED_AT, UNCHANGED];
+  const notes = [GROUP, RECORD, ...(final && !incomplete ? [] : [FOLLOWERS, COPIED_AT, UNCHANGED])];
   const annotations = {
     ...Object.fromEntries(Object.entries(lease.metadata.annotations ?? {}).filter(([name]) => notes.includes(name))),
     [LAST_HOLDER]: lastHolderOf(lease) ?? '',
     ...(final ? { [FINAL_SNAPSHOT]: numberText(final) } : {}),
     ...(final && lineage.length > 0 ? { [LINEAGE]: lineageText(lineage) } : {}),
-    ...(isComplete ? {} : { [INCOMPLETE]: 'true' }),
+    ...(incomplete ? { [INCOMPLETE]: incomplete } : {}),
   };
   return { ...lease, metadata: { ...lease.metadata, annotations }, spec: { ...lease.spec, holderIdentity: '' } };
+}
+
+/** The oldest snapshot that may replace the holder's failed pool. Undefined if no copy can have one. */
+export function abandonedAt(lease: Lease): SnapshotNumber | undefined {
+  const [least, head] = [leastOf(lease) ?? ANY, newestKnownOf(lease)];
+  return head && isAtLeast(head, least) ? least : undefined;
+}
+
+/** The writes after the head are lost, so a copy that has the head waits for nothing more. */
+export const rolledBackLease = (lease: Lease): Lease =>
+  releasedLease(lease, abandonedAt(lease) ?? newestKnownOf(lease) ?? leastOf(lease) ?? ANY, 'rolled-back');
+
+/** A member's own Lease after the release of its group's record. */
+export function releasedMirror(own: Lease, record: Lease, others: string): Lease {
+  const copied = [LAST_HOLDER, FINAL_SNAPSHOT, LINEAGE, INCOMPLETE];
+  const notes = Object.entries(record.metadata.annotations ?? {}).filter(([name]) => copied.includes(name));
+  const annotations = { ...Object.fromEntries(notes), [GROUP]: others, [RECORD]: noteOf(own, RECORD) ?? '' };
+  const spec = { ...own.spec, holderIdentity: '', leaseTransitions: termOf(record) };
+  return { ...own, metadata: { ...own.metadata, annotations }, spec };
 }
 
 /** Tells users which writes a failover to this node leaves behind. */

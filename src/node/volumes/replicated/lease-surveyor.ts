@@ -1,10 +1,9 @@
 /** Gathers what the acquisition of a Lease depends on: this disk, the last holder, and how long it has been silent. */
-import { groupOf } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Informer } from '../../../client/informer.js';
-import type { Survey } from './groups.js';
+import { leaseIn, type Group, type Survey } from './groups.js';
 import type { HeldLeaseDeps } from './held-lease.js';
-import { idleMsOf, isQuiet, lastHolderOf, LEASE_NAMESPACE, leaseNameOf, type Local } from './lease-plan.js';
+import { idleMsOf, isQuiet, lastHolderOf } from './lease-plan.js';
 import type { LeaseWriter, LeaseWriterDeps } from './lease-writer.js';
 import type { Liveness } from './liveness.js';
 
@@ -33,11 +32,11 @@ export class LeaseSurveyor {
 
   constructor(
     private readonly deps: LeaseSurveyorDeps,
-    private readonly writer: Pick<LeaseWriter, 'read' | 'authorOf'>,
+    private readonly writer: Pick<LeaseWriter, 'authorOf'>,
     private readonly node: string,
   ) {}
 
-  /** Samples the majority, and returns {@link Local.connectedMs}. A pause of this agent counts as an outage. */
+  /** Samples the majority, and returns `Local.connectedMs`. A pause of this agent counts as an outage. */
   connectedMs(): number {
     const nowMs = this.deps.clock.monotonicMs();
     if (nowMs - this.inMajorityMs > OUTAGE_MS) {
@@ -54,31 +53,29 @@ export class LeaseSurveyor {
     return this.begun;
   }
 
-  async surveyGroup(lease: Lease | undefined): Promise<Survey[]> {
-    if (groupOf(lease).length > 0) await this.deps.leases.synced;
-    // A worker may read only the Leases that its cache has.
-    const known = groupOf(lease).filter((other) => this.deps.leases.get(LEASE_NAMESPACE, leaseNameOf(other)));
-    return Promise.all(known.map(async (other) => this.survey(other, await this.writer.read(other), false)));
-  }
-
-  async survey(volume: string, lease: Lease | undefined, hasAskedCopies: boolean): Promise<Survey> {
-    const { instance, isAlone, isGone, isRemoved, liveness } = this.deps;
-    const author = await this.writer.authorOf(volume, lease);
+  async survey(group: Group): Promise<{ readonly members: Survey[]; readonly idleMs: number }> {
+    const { instance, isAlone, isGone, isRemoved, liveness, local } = this.deps;
+    const { name, lease, volumes } = group;
+    const author = await this.writer.authorOf(name, lease);
+    const disks = await Promise.all(volumes.map(async (volume) => ({ volume, disk: await local(volume) })));
     const last = lastHolderOf(lease) ?? this.node;
-    const local: Local = {
-      ...(await this.deps.local(volume)),
+    const common = {
       node: this.node,
       isLastGone: isGone(last),
       isLastRemoved: isRemoved(last),
       isOtherInstance: author !== 'self',
-      hasAskedCopies,
       connectedMs: this.connectedMs(),
       bootingMs: liveness?.bootingMs(last) ?? 0,
     };
-    if (!lease) return { volume, lease, local, idleMs: 0 };
+    const members = disks.map(({ volume, disk }) => ({
+      volume,
+      lease: leaseIn(group, volume),
+      local: { ...disk, ...common },
+    }));
+    if (!lease) return { members, idleMs: 0 };
     // The disk's other user may keep a quiet Lease without changing it. The clone of an only peer has its own store.
     const isDown = author === 'earlier-boot' && (!isQuiet(lease) || isAlone?.() === true);
-    return { volume, lease, local, idleMs: Math.max(this.idleMs(volume, lease), isDown ? instance.uptimeMs() : 0) };
+    return { members, idleMs: Math.max(this.idleMs(name, lease), isDown ? instance.uptimeMs() : 0) };
   }
 
   /** See {@link idleMsOf}. */

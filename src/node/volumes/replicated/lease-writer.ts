@@ -2,12 +2,14 @@
 import { rfc3339Micro, type Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { MachineInstance } from '../../../platform/host/machine-instance.js';
-import { ApiError, isAlreadyExists, isConflict, isNotFound } from '../../../api/errors.js';
+import { ApiError, isAlreadyExists, isConflict, isForbidden, isNotFound } from '../../../api/errors.js';
 import type { OwnerReference } from '../../../api/object.js';
 import { LEASES } from '../../../api/resource.js';
+import { groupOf, markedVolumeOf, recordNameOf } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Client } from '../../../client/client.js';
 import { VolumeError } from '../volume-error.js';
+import { groupAt, type Group } from './groups.js';
 import {
   CHALLENGED,
   heldLease,
@@ -51,13 +53,24 @@ export class LeaseWriter {
     this.receipts = new Receipts(deps.receipts, deps);
   }
 
-  async read(volume: string): Promise<Lease | undefined> {
+  async read(volume: string, isAbsent: (error: unknown) => boolean = isNotFound): Promise<Lease | undefined> {
     try {
       return await this.deps.client.get(LEASES, LEASE_NAMESPACE, leaseNameOf(volume));
     } catch (error) {
-      if (isNotFound(error)) return undefined;
+      if (isAbsent(error)) return undefined;
       throw new VolumeError(`cannot read the write lease of volume ${volume}: ${errorText(error)}`, { cause: error });
     }
+  }
+
+  async readGroup(volume: string): Promise<Group> {
+    const found = new Map([[volume, await this.read(volume)]]);
+    const leaseOf = (one: string) => found.get(one);
+    // A worker loses the right to read a Lease when its volume is deleted.
+    const isGone = (error: unknown) => isNotFound(error) || isForbidden(error);
+    const add = async (one: string) => found.has(one) || found.set(one, await this.read(one, isGone));
+    await add(markedVolumeOf(leaseOf(volume)) ?? volume);
+    await Promise.all(groupOf(leaseOf(recordNameOf(volume, leaseOf))).map(add));
+    return groupAt(volume, leaseOf);
   }
 
   /** Undefined unless this node holds the Lease. */
@@ -79,7 +92,7 @@ export class LeaseWriter {
   async hold(
     volume: string,
     lease: Lease | undefined,
-    terms: Pick<Tenure, 'term' | 'lineage' | 'least' | 'isUnfenced' | 'isQuiet' | 'notes'>,
+    terms: Pick<Tenure, 'term' | 'lineage' | 'least' | 'isUnfenced' | 'isQuiet' | 'mark' | 'notes'>,
   ): Promise<Lease | undefined> {
     const { client, clock, instance, ownerOf } = this.deps;
     const renewTime = rfc3339Micro(clock.nowMs());
@@ -116,16 +129,14 @@ export class LeaseWriter {
     });
   }
 
-  /** False when the Lease has changed or is gone. */
-  async release(volume: string, released: Lease): Promise<boolean> {
+  /** Undefined when the Lease has changed or is gone. */
+  async release(volume: string, released: Lease): Promise<Lease | undefined> {
     await this.receipts.asking(volume, undefined, false);
-    try {
-      await this.deps.client.update(LEASES, released);
-    } catch (error) {
-      if (isOutrun(error)) return false;
+    const written = await this.deps.client.update(LEASES, released).catch((error: unknown) => {
+      if (isOutrun(error)) return undefined;
       throw error;
-    }
-    await this.receipts.disown(volume);
-    return true;
+    });
+    if (written) await this.receipts.disown(volume);
+    return written;
   }
 }

@@ -4,22 +4,15 @@
  */
 import type { Readable } from 'node:stream';
 import { withTimeout, type Clock } from '../../../base/clock.js';
-import { KeyedMutex } from '../../../base/keyed-mutex.js';
-import type { Stored } from '../../../api/object.js';
-import { isNotFound } from '../../../api/errors.js';
-import { LEASES } from '../../../api/resource.js';
-import { capacityOf, nodesOfVolume } from '../../../api/storage/claims.js';
+import { capacityOf } from '../../../api/storage/claims.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
-import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
-import { workerIdOf } from '../../../api/workers/nodes.js';
-import type { Client } from '../../../client/client.js';
+import type { PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Informer, Lister } from '../../../client/informer.js';
 import type { Disposal } from '../trash/trash.js';
-import { leaderOf, setText, siblingsOf, type Member, type SnapshotSet } from './groups.js';
-import { finalSnapshotOf, lastHolderOf, LEASE_NAMESPACE, leaseNameOf, lineageOf, termOf } from './lease-plan.js';
+import { leaseIn, setText, siblingsOf, takenSibling, type Member, type SnapshotSet } from './groups.js';
+import { finalSnapshotOf, lastHolderOf, lineageOf, termOf } from './lease-plan.js';
 import { descendsFrom, positionOf, type Lineage } from './lineage.js';
-import { ASK_MS, findNewestSet } from './newer-copies.js';
 import type { ReplicaDisk } from './replica-disk.js';
 import { compareNumbers, newestOf, numberText, type SnapshotNumber } from './snapshot-number.js';
 import type { FromWorker } from './snapshots.js';
@@ -27,16 +20,17 @@ import { Refused, type CopyTransport } from './transfer.js';
 import type { WriteLeases } from './write-leases.js';
 
 export interface LocalReplicaDeps {
-  readonly client: Client;
   readonly clock: Clock;
   readonly disk: ReplicaDisk;
   readonly transport: CopyTransport;
-  readonly nodes: Lister<Node>;
   readonly volumes: Lister<PersistentVolume>;
   readonly informer: Informer<Lease>;
-  readonly leases: () => Pick<WriteLeases, 'leaseOf' | 'isMine' | 'unlessMine' | 'unlessHeld'>;
+  readonly leases: () => Pick<WriteLeases, 'leaseOf' | 'isMine' | 'unlessMine' | 'groupOf' | 'readGroup'>;
   readonly stopWriters: (volume: string) => Promise<void>;
 }
+
+/** The timeout for a machine to list its snapshots. */
+const ASK_MS = 10_000;
 
 const staleWriter = (note: string): Disposal => ({ cause: 'set-aside', reason: 'StaleWriter', note });
 
@@ -47,7 +41,6 @@ export class LocalReplica {
   private readonly removals = new Map<string, number>();
   /** The volumes whose group has begun to go to the trash. */
   private readonly needed = new Set<string>();
-  private readonly catchingUp = new KeyedMutex();
 
   constructor(
     private readonly deps: LocalReplicaDeps,
@@ -66,7 +59,7 @@ export class LocalReplica {
     const leases = this.deps.leases();
     // Until the informer has synced, no volume seems to be this machine's.
     await informer.synced;
-    const lease = informer.get(LEASE_NAMESPACE, leaseNameOf(volume));
+    const lease = leases.leaseOf(volume);
     if (leases.isMine(volume)) throw new Refused(`node ${this.node} has the volume itself`);
     const newest = newestOf(await disk.list(volume));
     const before = newest && newest.term > number.term;
@@ -87,7 +80,7 @@ export class LocalReplica {
       if (!(await this.isKnown(volume, number))) return keep().then(() => true);
       const current = await this.leaseWith(volume, number);
       // The sender may have stood still in the middle, for so long that this node took over.
-      return leases.unlessMine(volume, async () => {
+      return leases.unlessMine([volume], async () => {
         this.checkBase(volume, removals);
         await this.makeWay(volume, number, current);
         await keep();
@@ -109,17 +102,15 @@ export class LocalReplica {
       if (await this.isKnown(volume, number))
         known.push({ volume, number, lease: await this.leaseWith(volume, number) });
     }
-    const lockFrom = async (at: number): Promise<void> => {
-      const next = set[at]?.volume;
-      if (next === undefined) {
-        for (const { volume, removals = 0 } of staged) this.checkBase(volume, removals);
-        for (const { volume, number, lease } of known) await this.makeWay(volume, number, lease);
-        return snapshots.commit(set);
-      }
-      if (!this.isExpected(next, leases.leaseOf(next)) || !(await leases.unlessMine(next, () => lockFrom(at + 1))))
-        throw new Refused(`node ${this.node} no longer takes copies of ${next}`);
-    };
-    await lockFrom(0);
+    const volumes = set.map(({ volume }) => volume);
+    const refusal = () => new Refused(`node ${this.node} no longer takes copies of ${volumes.join()}`);
+    const isDone = await leases.unlessMine(volumes, async () => {
+      if (!volumes.every((one) => this.isExpected(one, leases.leaseOf(one)))) throw refusal();
+      for (const { volume, removals = 0 } of staged) this.checkBase(volume, removals);
+      for (const { volume, number, lease } of known) await this.makeWay(volume, number, lease);
+      await snapshots.commit(set);
+    });
+    if (!isDone) throw refusal();
     for (const { volume } of set) await snapshots.prune(volume);
   }
 
@@ -135,17 +126,10 @@ export class LocalReplica {
   }
 
   private isExpected(volume: string, lease: Lease | undefined): boolean {
-    if (this.isFailingOver(volume)) return false;
+    if (lastHolderOf(takenSibling(this.deps.leases().groupOf(volume))) === this.node) return false;
     const present = this.deps.volumes.get('', volume);
     // Names without a Lease are those of users' snapshots. What has arrived of a deleted volume would stay for ever.
     return present ? !isBeingReclaimed(present) : lease === undefined;
-  }
-
-  /** Whether the volume's group has failed over to the instant that is here. No other copy can stand in for that. */
-  private isFailingOver(volume: string): boolean {
-    const { leaseOf } = this.deps.leases();
-    const leader = leaderOf(volume, leaseOf);
-    return leader !== undefined && lastHolderOf(leaseOf(leader)) === this.node;
   }
 
   /** Moves a damaged copy to the trash, so that the next is no difference from it. */
@@ -169,7 +153,7 @@ export class LocalReplica {
     const own = newestOf(await disk.list(volume));
     const theirs = newestOf(await withTimeout(clock, ASK_MS, (signal) => transport.list(writer, volume, signal)));
     if (!own || !theirs || compareNumbers(theirs, own) < 0) return false;
-    return this.unlessWanted(volume, async () => {
+    return this.deps.leases().unlessMine([volume], async () => {
       const numbers = await disk.list(volume);
       const newest = newestOf(numbers);
       if (!newest) return;
@@ -182,91 +166,6 @@ export class LocalReplica {
     });
   }
 
-  /** Does the work, and says so, unless this node has taken the volume or its group. It takes neither meanwhile. */
-  private async unlessWanted(volume: string, work: () => Promise<void>): Promise<boolean> {
-    const leases = this.deps.leases();
-    const group = [...new Set([volume, ...siblingsOf(volume, leases.leaseOf)])].sort();
-    let isDone = false;
-    const lockFrom = async (at: number): Promise<void> => {
-      const next = group[at];
-      if (next === volume) await leases.unlessMine(next, () => lockFrom(at + 1));
-      else if (next !== undefined) await leases.unlessHeld(next, () => lockFrom(at + 1));
-      else if (!this.isFailingOver(volume)) isDone = await work().then(() => true);
-    };
-    await lockFrom(0);
-    return isDone;
-  }
-
-  /**
-   * Recovers the last holder after its disk was rolled back: fetches the newest snapshots that a ready machine has of
-   * the group, if all are newer, and creates the volumes from them. Resolves with that machine. Throws if a machine
-   * does not respond.
-   */
-  catchUp(volume: Stored<PersistentVolume>, lease: Lease): Promise<string | undefined> {
-    const { name } = volume.metadata;
-    const leases = this.deps.leases();
-    // A member that another node has taken is fetched as a copy: this node may have to fail over from it.
-    const isCopied = (other: string) => {
-      const object = this.deps.volumes.get('', other);
-      return object !== undefined && nodesOfVolume(object).includes(this.node) && !leaderOf(name, leases.leaseOf);
-    };
-    const siblings = siblingsOf(name, leases.leaseOf).filter((other) => leases.isMine(other) || isCopied(other));
-    return this.catchingUp.take([name, ...siblings].sort().join(), async () => {
-      const found = await findNewestSet(
-        this.deps,
-        nodesOfVolume(volume).filter((home) => home !== this.node),
-        { volume: name, lineage: lineageOf(lease) },
-        siblings.map((other) => ({
-          volume: other,
-          lineage: lineageOf(leases.leaseOf(other)),
-          isCopy: !leases.isMine(other),
-        })),
-      );
-      if (!found || !(await this.isNewer(found.set))) return undefined;
-      for (const member of found.set) await this.fetch(found.home, member);
-      await this.replaceWith(found.set);
-      return found.home;
-    });
-  }
-
-  private async isNewer(set: SnapshotSet): Promise<boolean> {
-    for (const { volume, number } of set)
-      if ((await this.deps.disk.list(volume)).some((own) => compareNumbers(own, number) >= 0)) return false;
-    return true;
-  }
-
-  private async fetch(home: string, member: Member): Promise<void> {
-    const { clock, disk, nodes, transport } = this.deps;
-    const sender = nodes.get('', home);
-    const fromWorker =
-      sender && workerIdOf(sender) === undefined ? undefined : { clock, bytes: this.sizeOf(member.volume) };
-    const snapshots = await disk.snapshots();
-    const content = await transport.fetch(home, member.volume, member.number);
-    await snapshots.stage(member, content, fromWorker).finally(() => content.destroy());
-  }
-
-  /** Lets fetched snapshots count, all or none. */
-  private async replaceWith(set: SnapshotSet): Promise<void> {
-    const { disk, stopWriters } = this.deps;
-    const current = await Promise.all(set.map(({ volume, number }) => this.leaseWith(volume, number)));
-    const lockFrom = async (at: number): Promise<void> => {
-      const next = set[at]?.volume;
-      if (next !== undefined) {
-        if (await this.deps.leases().unlessHeld(next, () => lockFrom(at + 1))) return;
-        throw new Refused(`node ${this.node} has taken ${next} meanwhile`);
-      }
-      if (!(await this.isNewer(set))) throw new Refused('there is a later snapshot here');
-      for (const [index, { volume, number }] of set.entries()) {
-        await stopWriters(volume);
-        await this.makeWay(volume, number, current[index]);
-      }
-      await (await disk.snapshots()).commit(set);
-      // Backups and snapshots read the volume itself, also while no pod uses it.
-      for (const { volume, number } of set) if (this.deps.leases().isMine(volume)) await this.restore(volume, number);
-    };
-    await lockFrom(0);
-  }
-
   /** Clears away the volume, so that it can be made from this snapshot. */
   async discard(volume: string, from: SnapshotNumber): Promise<void> {
     await this.deps.stopWriters(volume);
@@ -274,13 +173,9 @@ export class LocalReplica {
   }
 
   async restore(volume: string, from: SnapshotNumber): Promise<void> {
-    await this.deps.disk.restore(volume, from, this.sizeOf(volume));
-  }
-
-  private sizeOf(volume: string): number {
     const present = this.deps.volumes.get('', volume);
     if (!present) throw new Error(`there is no PersistentVolume ${volume}`);
-    return capacityOf(present).value;
+    await this.deps.disk.restore(volume, from, capacityOf(present).value);
   }
 
   /**
@@ -288,7 +183,7 @@ export class LocalReplica {
    * can find them.
    */
   async retire(volume: string, lease: Lease): Promise<void> {
-    await this.deps.leases().unlessMine(volume, async () => {
+    await this.deps.leases().unlessMine([volume], async () => {
       if (!(await this.deps.disk.hasVolume(volume))) return;
       await this.deps.stopWriters(volume);
       await this.removeVolume(volume, await this.newestAncestor(volume, lease), 'Another node took over without it.');
@@ -297,12 +192,10 @@ export class LocalReplica {
 
   /** A writer records a snapshot in the Lease before it sends it, but the informer may not know yet. */
   private async leaseWith(volume: string, number: SnapshotNumber): Promise<Lease | undefined> {
-    const known = this.deps.informer.get(LEASE_NAMESPACE, leaseNameOf(volume));
-    if (known && termOf(known) >= number.term) return known;
-    return this.deps.client.get(LEASES, LEASE_NAMESPACE, leaseNameOf(volume)).catch((error: unknown) => {
-      if (isNotFound(error)) return undefined;
-      throw error;
-    });
+    const leases = this.deps.leases();
+    const cached = leases.groupOf(volume);
+    const isCurrent = cached.lease && termOf(cached.leases.get(volume) ?? cached.lease) >= number.term;
+    return leaseIn(isCurrent ? cached : await leases.readGroup(volume), volume);
   }
 
   /**
@@ -378,8 +271,9 @@ export class LocalReplica {
   private async restOfGroup(volume: string): Promise<string[]> {
     const leases = this.deps.leases();
     const rest = [];
-    for (const other of siblingsOf(volume, leases.leaseOf))
-      if (!leases.isMine(other) && (await this.deps.disk.hasVolume(other))) rest.push(other);
+    const group = leases.groupOf(volume);
+    for (const other of [...group.volumes, ...siblingsOf(group)])
+      if (other !== volume && !leases.isMine(other) && (await this.deps.disk.hasVolume(other))) rest.push(other);
     return rest;
   }
 }

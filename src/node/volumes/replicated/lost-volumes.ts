@@ -4,12 +4,12 @@
  * | the Lease names | this machine has | what happens |
  * |---|---|---|
  * | an earlier boot of it | the data | it takes the Lease back |
- * | it | older data | it fetches the newest copy; if that is too old as well, an Event asks the user |
- * | it, in the middle of a group's failover | older data | it leaves the failover to another node |
+ * | it | older data | it releases the Lease as rolled back, and is an outdated copy from then on |
+ * | a node that was rolled back | a copy | it takes the volume, and sends it to that node |
  * | it | nothing | its pool was wiped or cannot be read, or its disk is not mounted. Nobody here can tell which, so an Event asks the user |
  * | another node | a volume that no copy will replace | the volume goes to the trash |
  *
- * With {@link GIVE_UP} on the Lease, nobody waits for the lost data any more, and any copy may take the volume.
+ * With {@link GIVE_UP} on a member's Lease, nobody waits for the lost data any more, and any copy may take the group.
  */
 import { errorText } from '../../../base/log.js';
 import type { Stored } from '../../../api/object.js';
@@ -24,21 +24,19 @@ import { Controller, type ControllerDeps, type ReconcileResult } from '../../../
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import type { Informer } from '../../../client/informer.js';
 import { warnClaim } from './claim-events.js';
-import { leaderOf, siblingsOf } from './groups.js';
 import type { OnDisk } from './held-lease.js';
 import {
-  finalSnapshotOf,
-  isIncomplete,
   isMissing,
+  isOpen,
   isRolledBack,
   lastHolderOf,
   LEASE_NAMESPACE,
   leaseNameOf,
   lineageOf,
-  newestKnownOf,
   releasedLease,
+  rolledBackLease,
+  stateOf,
   volumeOfLease,
-  wasGivenUp,
 } from './lease-plan.js';
 import type { LocalReplica } from './local-replica.js';
 import type { PoolHealth } from './pool-health.js';
@@ -50,8 +48,8 @@ export interface LostVolumesDeps extends ControllerDeps {
   readonly informer: Informer<Lease>;
   readonly volumes: Informer<PersistentVolume>;
   readonly nodes: Pick<Informer<never>, 'synced'>;
-  readonly leases: Pick<WriteLeases, 'holding' | 'resume' | 'leaseOf'>;
-  readonly replica: Pick<LocalReplica, 'catchUp' | 'retire'>;
+  readonly leases: Pick<WriteLeases, 'holding' | 'resume' | 'tryAcquire' | 'leaseOf' | 'recordOf' | 'groupOf'>;
+  readonly replica: Pick<LocalReplica, 'retire'>;
   readonly health: Pick<PoolHealth, 'failure'>;
   readonly local: (volume: string) => Promise<OnDisk>;
 }
@@ -60,10 +58,7 @@ export interface LostVolumesDeps extends ControllerDeps {
 const LOOK_MS = 5 * 60_000;
 /** The requeue delay while a change is imminent. */
 const SOON_MS = 2_000;
-/**
- * The interval at which machines with a copy are queried again, and a former writer checks whether it still gets
- * copies.
- */
+/** The requeue delay while it waits for other machines. */
 const RETRY_MS = 15_000;
 
 export function lostVolumes(deps: LostVolumesDeps, node: string): Controller {
@@ -84,54 +79,80 @@ export function lostVolumes(deps: LostVolumesDeps, node: string): Controller {
       const name = volumeOfLease(lease.metadata.name);
       if (name === undefined) return;
       // The event of a release can come before its response, while the Lease still counts as held.
-      const isInDoubt = lastHolderOf(lease) === node && (isIncomplete(lease) || !leases.holding().has(name));
-      if (lastHolderOf(previous) !== lastHolderOf(lease) || isInDoubt || isGivenUp(lease, node))
-        controller.queue.add(name);
+      const isInDoubt =
+        lastHolderOf(lease) === node && (stateOf(lease) === 'incomplete' || !leases.holding().has(name));
+      const hasMoved = lastHolderOf(previous) !== lastHolderOf(lease) || stateOf(lease) === 'rolled-back';
+      if (hasMoved || isInDoubt || isGivenUp(lease, node))
+        for (const member of leases.groupOf(name).volumes) controller.queue.add(member);
     },
   });
   return controller;
 }
 
-const isGivenUp = ({ metadata }: Lease, node: string) => metadata.annotations?.[GIVE_UP] === node;
+const isGivenUp = (lease: Lease | undefined, node: string) => lease?.metadata.annotations?.[GIVE_UP] === node;
+
+/** A volume whose data this node should have. */
+interface Loss {
+  readonly node: string;
+  readonly volume: Stored<PersistentVolume>;
+  readonly record: Lease;
+  readonly members: readonly string[];
+  /** The user has given it up. */
+  readonly isAccepted: boolean;
+}
 
 async function reconcile(deps: LostVolumesDeps, node: string, name: string): Promise<ReconcileResult | void> {
-  const lease = deps.informer.get(LEASE_NAMESPACE, leaseNameOf(name));
-  const volume = deps.volumes.get('', name);
-  if (!lease || !volume) return;
-  const isNamed = lastHolderOf(lease) === node;
-  const resume = async () => {
-    const isOpen = (await deps.leases.resume(name, false)) !== undefined || isIncomplete(lease);
-    return { requeueAfterMs: isOpen ? SOON_MS : LOOK_MS };
-  };
+  const { leases } = deps;
+  const [lease, record, volume] = [leases.leaseOf(name), leases.recordOf(name), deps.volumes.get('', name)];
+  if (!lease || !record || !volume) return;
+  const [isNamed, state] = [lastHolderOf(lease) === node, stateOf(lease)];
+  const resume = async () => ({
+    requeueAfterMs: (await leases.resume(name)) || state === 'incomplete' ? SOON_MS : LOOK_MS,
+  });
   // After a reboot, only its holder can release the Lease of a driver's volume.
   if (volume.spec?.csi?.driver !== SKEIN_DRIVER) return isNamed ? resume() : undefined;
   if (isBeingReclaimed(volume)) return;
-  const isAwaited = isNamed && Boolean(lease.spec?.holderIdentity || finalSnapshotOf(lease));
+  const members = leases.groupOf(name).volumes;
+  const asked = members.filter((one) => isGivenUp(deps.informer.get(LEASE_NAMESPACE, leaseNameOf(one)), node));
+  const loss = isNamed && state !== 'given-up' && { node, volume, record, members, isAccepted: asked.length > 0 };
   if (deps.health.failure === 'cannot be read') {
-    if (isAwaited) await handleMissing(deps, node, volume, lease);
+    if (loss) await handleMissing(deps, loss);
     return { requeueAfterMs: RETRY_MS };
   }
   const local = await deps.local(name);
-  if (isAwaited && isMissing(local)) return handleMissing(deps, node, volume, lease);
-  if (isAwaited && isRolledBack(lease, local)) return handleRolledBack(deps, node, volume, lease);
-  if (isGivenUp(lease, node)) {
+  if (loss && isMissing(local)) {
+    // The other members may have writers. This one is about to leave their group.
+    return members.length > 1 && leases.holding().has(name) ? { requeueAfterMs: SOON_MS } : handleMissing(deps, loss);
+  }
+  if (loss && isRolledBack(lease, local)) return handleRolledBack(deps, loss);
+  if (asked.includes(name) && !(loss && (await lacksAny(deps, members)))) {
     // The annotation must not apply to a later loss.
     const metadata = { annotations: { [GIVE_UP]: null } };
     await deps.client.patch(LEASES, LEASE_NAMESPACE, leaseNameOf(name), 'merge', { metadata });
   }
   if (isNamed) return resume();
+  if (state === 'rolled-back' && local.snapshots.length > 0)
+    return leases.tryAcquire(name, record).then(() => ({ requeueAfterMs: RETRY_MS }));
   if (!local.hasVolume) return;
   if (nodesOfVolume(volume).includes(node) || lineageOf(lease).length === 0) return { requeueAfterMs: RETRY_MS };
   await deps.replica.retire(name, lease);
 }
 
-async function handleMissing(deps: LostVolumesDeps, node: string, volume: Stored<PersistentVolume>, lease: Lease) {
-  const { name } = volume.metadata;
+async function lacksAny({ leases, local }: LostVolumesDeps, volumes: readonly string[]): Promise<boolean> {
+  for (const volume of volumes) {
+    const [lease, disk] = [leases.leaseOf(volume), await local(volume)];
+    if (isMissing(disk) || (lease && isRolledBack(lease, disk))) return true;
+  }
+  return false;
+}
+
+async function handleMissing(deps: LostVolumesDeps, loss: Loss) {
+  const { node, volume, isAccepted } = loss;
   const others = nodesOfVolume(volume).filter((home) => home !== node);
-  if (isGivenUp(lease, node) && others.length > 0) {
+  if (isAccepted && others.length > 0) {
     await markBehind(deps, node, volume);
-    await giveUp(deps, name, lease);
-  } else warnClaim(deps.events, volume, 'VolumeDataMissing', adviceFor(name, node, others));
+    await giveUp(deps, loss);
+  } else warnClaim(deps.events, volume, 'VolumeDataMissing', adviceFor(volume.metadata.name, node, others));
   return { requeueAfterMs: LOOK_MS };
 }
 
@@ -146,50 +167,31 @@ async function markBehind({ client }: LostVolumesDeps, node: string, volume: Sto
   });
 }
 
-async function handleRolledBack(deps: LostVolumesDeps, node: string, volume: Stored<PersistentVolume>, lease: Lease) {
+async function handleRolledBack(deps: LostVolumesDeps, loss: Loss) {
+  const { node, volume, record, isAccepted } = loss;
   const { name } = volume.metadata;
-  const found = `The data of volume ${name} on node ${node} is older than what that node had before, as on a restored or cloned disk.`;
-  const askUser = async (why: string) => {
-    const advice = `${why} To go on without it, run "${giveUpCommand(name, node)}".`;
-    if (isGivenUp(lease, node)) await giveUp(deps, name, lease);
-    else warnClaim(deps.events, volume, 'VolumeDataOutdated', `${found} ${advice}`);
-    return { requeueAfterMs: RETRY_MS };
-  };
-  const { leaseOf } = deps.leases;
-  const leader = leaderOf(name, leaseOf);
-  if (leader !== undefined && wasGivenUp(leaseOf(leader)))
-    return askUser(
-      `It fails over together with volume ${leader}, so pods wait for a node with the newer data of both.`,
-    );
-  const first = await deps.leases.resume(name, false);
+  const step = await deps.leases.resume(name);
   // A clone leaves the volume alone while the original renews. A Lease that this agent still holds is about to be
   // dropped.
-  const isFree = first ? first.type === 'wait' && first.isRolledBack : !lease.spec?.holderIdentity;
-  if (!isFree) return { requeueAfterMs: SOON_MS };
-  if (siblingsOf(name, leaseOf).some((other) => leaderOf(other, leaseOf) === name)) {
-    // Nothing says which snapshots of the followers belong to this one, so another node must complete the failover.
-    if (!lease.spec?.holderIdentity) return askUser('Delete the pods that wait here: another node has the newer data.');
-    await markBehind(deps, node, volume);
-    await deps.client.update(LEASES, releasedLease(lease, newestKnownOf(lease), false));
-    return { requeueAfterMs: SOON_MS };
+  if (step ? step.type !== 'wait' || !step.isRolledBack : isOpen(record)) return { requeueAfterMs: SOON_MS };
+  if (stateOf(record) !== 'rolled-back') {
+    const released = rolledBackLease(record);
+    // The user's word holds if no copy takes the volume.
+    const annotations = { ...released.metadata.annotations, ...(isAccepted && { [GIVE_UP]: node }) };
+    await deps.client.update(LEASES, { ...released, metadata: { ...released.metadata, annotations } });
+  } else if (step?.type === 'wait' && step.forMs !== undefined) return { requeueAfterMs: step.forMs };
+  else if (isAccepted) await giveUp(deps, loss);
+  else {
+    const text = `The data of volume ${name} on node ${node} is older than what that node had before, as on a restored or cloned disk. No ready node has the newer data, so pods wait for it. To go on without it, run "${giveUpCommand(name, node)}".`;
+    warnClaim(deps.events, volume, 'VolumeDataOutdated', text);
   }
-  let source: string | undefined;
-  try {
-    source = await deps.replica.catchUp(volume, lease);
-  } catch (error) {
-    return askUser(`The newer data cannot be fetched now (${errorText(error)}), so pods wait for it.`);
-  }
-  if (source !== undefined)
-    warnClaim(deps.events, volume, 'VolumeRolledBack', `${found} It was replaced by the newer copy on node ${source}.`);
-  const step = await deps.leases.resume(name, true);
-  if (step?.type === 'take' || !isRolledBack(lease, await deps.local(name))) return { requeueAfterMs: SOON_MS };
-  return askUser('No ready node has the newer data, so pods wait for it.');
+  return { requeueAfterMs: RETRY_MS };
 }
 
 /** This write also removes the user's annotation. */
-async function giveUp({ client, log }: LostVolumesDeps, volume: string, lease: Lease): Promise<void> {
-  await client.update(LEASES, releasedLease(lease, undefined));
-  log.warn('gave up a volume whose data is missing', { volume });
+async function giveUp({ client, log }: LostVolumesDeps, { record, members }: Loss): Promise<void> {
+  await client.update(LEASES, releasedLease(record, undefined));
+  log.warn('gave up a volume whose data is missing', { volume: members.join() });
 }
 
 const giveUpCommand = (volume: string, node: string) =>

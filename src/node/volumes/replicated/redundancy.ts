@@ -10,7 +10,7 @@ import { errorText, type Logger } from '../../../base/log.js';
 import type { Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
-import { BEHIND, nodesOfVolume } from '../../../api/storage/claims.js';
+import { annotationOf, BEHIND, COPIES, nodesOfVolume } from '../../../api/storage/claims.js';
 import { copyStateOf, type CopyState } from '../../../api/storage/current-copies.js';
 import { HOLDERS, reportsText, type HolderFault } from '../../../api/storage/holder-reports.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
@@ -21,8 +21,7 @@ import type { Lister } from '../../../client/informer.js';
 import type { PoolIntegrity } from '../pool/integrity.js';
 import type { ClaimConditions } from './claim-conditions.js';
 import { warnClaim } from './claim-events.js';
-import { leaderOf } from './groups.js';
-import { lastHolderOf, volumeOfLease } from './lease-plan.js';
+import { stateOf, volumeOfLease } from './lease-plan.js';
 import type { LocalReplica } from './local-replica.js';
 import { CHECK_MS, type PoolHealth } from './pool-health.js';
 import { planForFormerHolder, planRepair, type Repair } from './repair-plan.js';
@@ -46,7 +45,7 @@ export interface RedundancyDeps {
   readonly users: VolumePods;
   readonly replicator: Pick<Replicator, 'hasCopiedWithin'>;
   readonly conditions: Pick<ClaimConditions, 'tellLosses'>;
-  readonly leases: Pick<WriteLeases, 'leaseOf' | 'abandon' | 'pursue' | 'yieldToLeader'>;
+  readonly leases: Pick<WriteLeases, 'leaseOf' | 'abandon' | 'tryAcquire' | 'groupOf'>;
   readonly replica: Pick<LocalReplica, 'setAsideDamaged'>;
   /** Whether there was a node of that name, and is none any more. */
   readonly isGone: (node: string) => boolean;
@@ -109,7 +108,7 @@ export class Redundancy implements Service {
         await this.reconcile(one);
       });
       this.begin('verify', one.name, () => this.vouch(one));
-      this.begin('follow', one.name, () => this.followLeader(one));
+      this.begin('list', one.name, () => this.completeListing(one));
       this.begin('tell', one.name, () => conditions.tellLosses(one.volume, one.lease, one.state));
     }
   }
@@ -120,12 +119,13 @@ export class Redundancy implements Service {
 
   /** The replicated volumes that this node holds, or that its pods want. */
   private relevantVolumes(): Holding[] {
-    const { informer, nodes, users, volumes } = this.deps;
+    const { informer, leases, nodes, users, volumes } = this.deps;
     if (!nodes.get('', this.node)) return [];
-    return informer.list().flatMap((lease) => {
-      const name = volumeOfLease(lease.metadata.name) ?? '';
+    return informer.list().flatMap((own) => {
+      const name = volumeOfLease(own.metadata.name) ?? '';
       const volume = volumes.get('', name);
       if (!volume || (!this.isHolder(volume) && users.of(volume).length === 0)) return [];
+      const lease = leases.leaseOf(name) ?? own;
       const state = copyStateOf(volume, lease, (node) => isReady(nodes.get('', node)));
       return state?.isReplicated ? { name, volume, lease, state } : [];
     });
@@ -143,13 +143,19 @@ export class Redundancy implements Service {
       .finally(() => this.running.delete(key));
   }
 
-  /** Completes the failover of a group, whether a pod still wants it or not. */
-  private async followLeader({ name, state }: Holding): Promise<void> {
-    const { leases } = this.deps;
-    const leader = leaderOf(name, leases.leaseOf);
-    if (leader === undefined) return;
-    if (lastHolderOf(leases.leaseOf(leader)) === this.node) await leases.pursue(name);
-    else if (state.writer === this.node) await leases.yieldToLeader(name);
+  /** A writer lists a new copy for one member after the other. If it was lost in between, the copy does the rest. */
+  private async completeListing({ name, lease, state }: Holding): Promise<void> {
+    const { client, disk, leases, nodes, volumes } = this.deps;
+    if (stateOf(lease) !== 'given-up' && state.isWriterSound && isReady(nodes.get('', state.writer))) return;
+    for (const other of leases.groupOf(name).volumes) {
+      const volume = volumes.get('', other);
+      if (!volume || this.isHolder(volume) || (await disk.list(other)).length === 0) continue;
+      const lists = state.outdated.includes(this.node) ? [COPIES, BEHIND] : [COPIES];
+      const withSelf = (list: string) => [...(annotationOf(volume, list)?.split(',') ?? []), this.node].sort().join();
+      const annotations = Object.fromEntries(lists.map((list) => [list, withSelf(list)]));
+      const { resourceVersion } = volume.metadata;
+      await client.patch(PERSISTENTVOLUMES, '', other, 'merge', { metadata: { resourceVersion, annotations } });
+    }
   }
 
   /** A damaged copy may have the only readable version of other blocks, so it waits for the writer to read its own. */
@@ -240,7 +246,7 @@ export class Redundancy implements Service {
       case 'abandon':
         return this.abandon(holding);
       case 'adopt':
-        return leases.pursue(name, lease);
+        return leases.tryAcquire(name, lease);
       case 'evict':
         if (users.of(volume).some(({ metadata }) => !metadata.deletionTimestamp)) {
           const fault = state.reports.get(this.node)?.fault ?? 'Behind';
@@ -265,7 +271,8 @@ export class Redundancy implements Service {
     await client.patch(PERSISTENTVOLUMES, '', name, 'merge', { metadata });
     if (!(await leases.abandon(name, failure === 'is read-only' ? undefined : killWriters))) return;
     const text = `The volume pool of node ${this.node} ${failure}, so the volume moves to its copy on ${state.current.join(' or ')}. Writes that the copy lacks go to the trash of node ${this.node}.`;
-    warnClaim(events, volume, 'VolumePoolFailed', text);
+    for (const one of leases.groupOf(name).volumes)
+      warnClaim(events, this.deps.volumes.get('', one), 'VolumePoolFailed', text);
     await users.evict(volume, failure === 'does not answer');
   }
 }

@@ -19,7 +19,7 @@ import type { CopyState } from '../../../api/storage/current-copies.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import { takesVolumeCopies } from '../../../api/workers/nodes.js';
-import { finalSnapshotOf, isIncomplete, leastOf } from './lease-plan.js';
+import { abandonedAt, handedOverAt, isOpen } from './lease-plan.js';
 import { compareNumbers, type SnapshotNumber } from './snapshot-number.js';
 
 export interface Situation {
@@ -71,8 +71,8 @@ function planForWriter({ node, volume, lease, state, canPodsMove }: Situation): 
   if (state.current.length === 0 || isSharedOverNfs(volume)) return undefined;
   if (fault === 'Damaged' && canPodsMove()) return { type: 'evict', afterMs: SETTLE_MS };
   if (fault !== 'PoolFailed') return undefined;
-  if (!state.isHeld) return isIncomplete(lease) || canPodsMove() ? { type: 'evict', afterMs: 0 } : undefined;
-  return leastOf(lease)?.count ? { type: 'abandon', afterMs: 0 } : undefined;
+  if (!state.isHeld) return isOpen(lease) || canPodsMove() ? { type: 'evict', afterMs: 0 } : undefined;
+  return abandonedAt(lease) ? { type: 'abandon', afterMs: 0 } : undefined;
 }
 
 function planForCopy(situation: Situation): Repair | undefined {
@@ -87,7 +87,7 @@ function planForCopy(situation: Situation): Repair | undefined {
     return mustReturn || canPodsMove() ? { type: 'evict', afterMs: STRANDED_MS } : undefined;
   }
   if (situation.isWriterGone && newest && state.current[0] === node) return { type: 'adopt', afterMs: SETTLE_MS };
-  const final = state.isHeld || isIncomplete(lease) ? undefined : finalSnapshotOf(lease);
+  const final = handedOverAt(lease);
   if (!final || !newest || compareNumbers(final, newest) !== 0 || state.current[0] !== node) return undefined;
   if (writers === 'Damaged') return { type: 'adopt', afterMs: 0 };
   const isFree = (one: Stored<Node>) =>

@@ -27,7 +27,7 @@ import { WriterGuard, type GuardProgram } from '../../../platform/host/writer-gu
 import { ArchiveData } from './archive-data.js';
 import { Freezes } from './freezes.js';
 import type { SnapshotSet } from './groups.js';
-import { isRolledBack, LEASE_NAMESPACE, leaseNameOf, volumeOfLease } from './lease-plan.js';
+import { isRolledBack, volumeOfLease } from './lease-plan.js';
 import type { LocalReplica } from './local-replica.js';
 import { receiptFiles } from './receipts.js';
 import { PoolReplicaDisk, type PoolReplicaDiskDeps } from './replica-disk.js';
@@ -90,11 +90,11 @@ export class ReplicatedVolumes implements Receiver {
     dataDir: string,
   ) {
     const { clock, pool } = deps;
-    const isShared = (volume: string) => isDriversVolume(deps.volumes.get('', volume));
+    const isCsi = (volume: string) => isDriversVolume(deps.volumes.get('', volume));
     const writersOf = async (volume: string) =>
-      this.directories.get(volume) ?? (isShared(volume) ? deps.sharedWriters(volume) : poolWriters(pool.mount, volume));
+      this.directories.get(volume) ?? (isCsi(volume) ? deps.sharedWriters(volume) : poolWriters(pool.mount, volume));
     const subvolumeOf = async (volume: string) => {
-      const path = isShared(volume) ? undefined : await pool.find(volume);
+      const path = isCsi(volume) ? undefined : await pool.find(volume);
       return path?.startsWith(pool.mount) ? path : undefined;
     };
     this.guard = new WriterGuard({ ...deps, monotonicMs: () => clock.monotonicMs(), writersOf, subvolumeOf }, dataDir);
@@ -177,9 +177,9 @@ export class ReplicatedVolumes implements Receiver {
   /** The node that holds each volume's Lease, by volume; empty for a volume that was released. */
   holders(): ReadonlyMap<string, string> {
     const holders = new Map<string, string>();
-    for (const { metadata, spec } of this.informer.list()) {
+    for (const { metadata } of this.informer.list()) {
       const volume = volumeOfLease(metadata.name);
-      if (volume !== undefined) holders.set(volume, spec?.holderIdentity ?? '');
+      if (volume !== undefined) holders.set(volume, this.leases.recordOf(volume)?.spec?.holderIdentity ?? '');
     }
     return holders;
   }
@@ -190,7 +190,7 @@ export class ReplicatedVolumes implements Receiver {
   }
 
   leaseOf(volume: string): Lease | undefined {
-    return this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume));
+    return this.leases.leaseOf(volume);
   }
 
   list(volume: string): Promise<SnapshotNumber[]> {
@@ -233,7 +233,7 @@ export class ReplicatedVolumes implements Receiver {
 
   private async othersLease(volume: string): Promise<Lease | undefined> {
     await this.informer.synced;
-    return this.leases.isMine(volume) ? undefined : this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume));
+    return this.leases.isMine(volume) ? undefined : this.leases.leaseOf(volume);
   }
 
   /** Moves the volume, or this machine's newest copy of it, to the trash, and removes everything else of it. */

@@ -7,6 +7,8 @@ import type { MachineInstance } from '../../../platform/host/machine-instance.js
 import { LEASES, PODS } from '../../../api/resource.js';
 import { isReady } from '../../../api/readiness.js';
 import { nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { reportsOf } from '../../../api/storage/holder-reports.js';
+import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Random } from '../../../base/random.js';
@@ -87,11 +89,15 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
     await volumes.synced;
     const volume = volumes.get('', name);
     if (isDriversVolume(volume))
-      return { hasVolume: true, isShared: true, isDevice: volume?.spec?.volumeMode === 'Block', snapshots: [] };
+      return { hasVolume: true, isCsi: true, isDevice: volume?.spec?.volumeMode === 'Block', snapshots: [] };
     // Snapshots first: an old volume leaves before a newer snapshot arrives, so the two are never seen together.
     const snapshots = await disk.list(name);
     const [hasVolume, lineage] = [await disk.hasVolume(name), await disk.lineageOf(name)];
+    const has = (other: string) =>
+      other !== node && !isGone(other) && volume && reportsOf(volume).get(other)?.fault !== 'Missing';
     return {
+      isReclaimed: volume !== undefined && isBeingReclaimed(volume),
+      hasOtherCopies: !volume || homesOf(name).some(has),
       hasVolume,
       snapshots,
       lineage,
@@ -115,6 +121,7 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
         if (!holder || holder === node || isReady(nodes.get('', holder))) return false;
         return homesOf(name).includes(node) && (!isUnfenced(lease) || isRemoved(holder));
       },
+      wantedGroup: async (name) => replicator.wantedGroups(await deps.used())(name),
       isAlone: () => registeredPeers()?.join() === node,
       leases: informer,
       local,
@@ -139,7 +146,7 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
     },
     node,
   );
-  const replicator = new Replicator(
+  const replicator: Replicator = new Replicator(
     {
       ...deps,
       leases,
@@ -176,6 +183,10 @@ const fencing = ({ events, guard, volumes }: ReplicationDeps, node: string) =>
       warnClaim(events, volumes.get('', volume), 'VolumeFenced', text);
     },
     onFailedOver: (volume, _, text) => warnClaim(events, volumes.get('', volume), 'VolumeFailedOver', text),
+    onRolledBack: (volume, from) => {
+      const text = `The data of volume ${volume} on node ${from} is older than what that node had before, as on a restored or cloned disk. It is replaced by the copy on node ${node}.`;
+      warnClaim(events, volumes.get('', volume), 'VolumeRolledBack', text);
+    },
     onRenewed: (volume, forMs) => guard.hold(volume, forMs),
     ensureDeadline: (volume, forMs) => guard.ensureDeadline(volume, forMs),
     onReleased: (volume) => guard.release(volume),

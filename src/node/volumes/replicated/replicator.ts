@@ -8,18 +8,18 @@ import { errorText } from '../../../base/log.js';
 import type { Labels, Metrics } from '../../../base/metrics.js';
 import type { Stored } from '../../../api/object.js';
 import { isSharedOverNfs, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
-import { COPIED_AT, copiedAtOf, copiedAtText, FOLLOWERS, UNCHANGED } from '../../../api/storage/lease-notes.js';
+import { COPIED_AT, copiedAtOf, copiedAtText, GROUP, UNCHANGED } from '../../../api/storage/lease-notes.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
 import type { PersistentVolume } from '../../../api/types/core-v1.js';
 import { CopyHomes, settingsOf, type CopyHomesDeps } from './copy-homes.js';
-import { CopyRounds, type CopyRoundsDeps, type Progress, type Round } from './copy-rounds.js';
+import { CopyRounds, type CopyRoundsDeps, type Progress } from './copy-rounds.js';
 import { CopySender, type CopySenderDeps } from './copy-sender.js';
 import { CopyTracker } from './copy-tracker.js';
 import { mayBeCutShort, type DepartureDeps } from './departures.js';
 import { FinalCopies, type FinalCopiesDeps } from './final-copies.js';
-import { leaderOf, siblingsOf } from './groups.js';
+import { siblingsOf, takenSibling } from './groups.js';
 import { mostBehindMs } from './lag.js';
-import { isIncomplete, lastHolderOf, termOf, wasGivenUp } from './lease-plan.js';
+import { beyond, isOpen, lastHolderOf } from './lease-plan.js';
 import type { SnapshotNumber } from './snapshot-number.js';
 import type { WriteLeases } from './write-leases.js';
 import { joined } from '../../../api/storage/claim-groups.js';
@@ -29,7 +29,7 @@ type Uses = readonly (readonly string[])[];
 
 export interface ReplicatorDeps extends PartsDeps {
   readonly metrics: Metrics;
-  readonly leases: PartsDeps['leases'] & Pick<WriteLeases, 'grants' | 'demand'>;
+  readonly leases: PartsDeps['leases'] & Pick<WriteLeases, 'grants' | 'setMinSnapshot' | 'note' | 'leaseOf' | 'lacks'>;
   /** For each pod and each NFS export of this machine, the volumes that it uses. */
   readonly used: () => Promise<Uses>;
   /** Whether the pool completes no writes now, so that the copies fall no further behind. */
@@ -155,6 +155,8 @@ export class Replicator implements Service {
       if (this.held.size === 0 || !this.deps.nodes.get('', this.node)) return;
       const { grants } = this.deps.leases;
       const uses = await this.deps.used();
+      // A group may have changed meanwhile.
+      this.refresh();
       this.reportAll();
       this.startRounds(uses, grants);
     } catch (error) {
@@ -167,8 +169,8 @@ export class Replicator implements Service {
   private refresh(): void {
     const { clock, leases, volumes } = this.deps;
     const [holding, now] = [leases.holding(), clock.monotonicMs()];
-    for (const [name, { shownAs }] of this.held) {
-      if (holding.has(name) && volumes.get('', name)) continue;
+    for (const [name, { shownAs, group }] of this.held) {
+      if (holding.has(name) && volumes.get('', name) && leases.groupOf(name).volumes.join() === group.join()) continue;
       this.held.delete(name);
       if (shownAs) this.lag.remove(shownAs);
     }
@@ -178,7 +180,7 @@ export class Replicator implements Service {
       if (object?.spec?.csi?.driver !== SKEIN_DRIVER) continue;
       if (known) Object.assign(known, { object, term });
       else {
-        const group = [volume, ...siblingsOf(volume, leases.leaseOf)];
+        const group = leases.groupOf(volume).volumes;
         const times = { sinceMs: now, nextMs: now, pausedUntilMs: now };
         const copies = { tracker: new CopyTracker(now), instants: new Map(), copied: undefined, quiet: undefined };
         this.held.set(volume, { volume, object, term, group, telling: false, ...times, ...copies });
@@ -187,51 +189,60 @@ export class Replicator implements Service {
   }
 
   /** A group outlives its pod until a round has copied that pod's last writes. */
+  wantedGroups(uses: Uses): (volume: string) => readonly string[] {
+    const stored = [...this.held.keys()].map((name) => this.deps.leases.groupOf(name));
+    return joined(this.groupable([...stored.map((one) => [...one.volumes, ...siblingsOf(one)]), ...uses]));
+  }
+
   private startRounds(uses: Uses, grants: number): void {
-    const now = this.deps.clock.monotonicMs();
-    const [used, byPods] = [new Set(uses.flat()), this.groupable(uses)];
-    const groupOf = joined(byPods);
-    const lasting = joined([...byPods, ...this.groupable([...this.held.values()].map(({ group }) => group))]);
-    for (const group of new Set([...this.held.keys()].map(lasting))) {
-      const members = this.membersOf(group);
-      for (const one of members) this.rounds.setGroup(one, group);
-      const leaving = members.filter(({ volume }) => !used.has(volume));
-      if (members.some(({ volume, pausedUntilMs }) => this.busy.has(volume) || now < pausedUntilMs)) continue;
-      if ((leaving.length === 0 && members.every(({ nextMs }) => now < nextMs)) || !this.isWhole(group)) continue;
-      for (const one of members) {
-        this.busy.add(one.volume);
-        this.deps.leases.note(one.volume, { [FOLLOWERS]: '' });
-      }
-      const hasGrown = () => this.hasGrown(members.map(({ volume }) => volume));
-      const beforeRelease = (volume: string) => this.membersOf([volume]).forEach((one) => void this.tell(one));
-      const beforeRecord = () => members.forEach((one) => this.report(one));
-      void this.run({ members, leaving, grants, groupOf, hasGrown, beforeRelease, beforeRecord }).finally(() => {
-        for (const one of members) this.busy.delete(one.volume);
-      });
+    const { clock, log } = this.deps;
+    const [now, used] = [clock.monotonicMs(), new Set(uses.flat())];
+    for (const wanted of new Set([...this.held.keys()].map(this.wantedGroups(uses)))) {
+      const members = this.membersOf(wanted);
+      const affected = members.flatMap(({ group }) => group);
+      if (affected.some((one) => this.busy.has(one)) || members.some((one) => now < one.pausedUntilMs)) continue;
+      const work = this.nextStep(
+        wanted,
+        members.filter(({ volume }) => !used.has(volume)),
+        grants,
+      );
+      if (!work) continue;
+      for (const one of affected) this.busy.add(one);
+      void work
+        .catch((error: unknown) =>
+          log.warn('failed to replicate a volume', { volume: wanted.join(), error: errorText(error) }),
+        )
+        .finally(() => affected.forEach((one) => this.busy.delete(one)));
     }
   }
 
-  private async run(round: Round): Promise<void> {
-    const { leases, log } = this.deps;
-    try {
-      const reclaimed = round.leaving.find(({ object }) => isBeingReclaimed(object));
-      if (reclaimed) return await leases.release(reclaimed.volume, undefined, round.grants);
-      const found = await this.foundAgain(round.members[0]?.group ?? []);
-      await (found === undefined ? this.rounds.run(round) : leases.pursue(found));
-    } catch (error) {
-      const volume = round.members.map((one) => one.volume).join();
-      log.warn('failed to replicate a volume', { volume, error: errorText(error) });
+  /** Starts what is due for volumes that belong together. They get no copy until they have one record. */
+  private nextStep(wanted: readonly string[], leaving: readonly Held[], grants: number): Promise<void> | undefined {
+    const { clock, leases } = this.deps;
+    const members = this.membersOf(wanted);
+    const names = members.map(({ volume }) => volume);
+    for (const other of wanted.filter((one) => !this.held.has(one))) {
+      const group = leases.groupOf(other);
+      if (lastHolderOf(takenSibling(group)) === this.node) return leases.tryAcquire(other);
+      // This node has still to take it back, as after a reboot.
+      if (lastHolderOf(group.lease) === this.node && isOpen(group.lease)) return undefined;
     }
-  }
-
-  /** Returns a member that this node gave up and still has data of. A copy without it would be of two instants. */
-  private async foundAgain(group: readonly string[]): Promise<string | undefined> {
-    for (const name of group) {
-      const lease = this.deps.leases.leaseOf(name);
-      if (!wasGivenUp(lease) || lastHolderOf(lease) !== this.node || this.held.has(name)) continue;
-      if ((await this.deps.isHere(name)) || (await (await this.deps.snapshots()).list(name)).length > 0) return name;
-    }
-    return undefined;
+    if (members.some(({ group }) => group.join() !== names.join()))
+      return names.every((one) => leases.isRenewed(one)) ? leases.regroup(names) : undefined;
+    // Former siblings of a volume that is on its own must not hold up its failover.
+    if (names.length === 1 && !takenSibling(leases.groupOf(names.join()))) leases.note(names.join(), { [GROUP]: '' });
+    const reclaimed = leaving.find(({ object }) => isBeingReclaimed(object));
+    if (reclaimed) return leases.release(reclaimed.volume, undefined, grants);
+    if (leaving.length === 0 && members.every(({ nextMs }) => clock.monotonicMs() < nextMs)) return undefined;
+    return this.rounds.run({
+      members,
+      leaving,
+      grants,
+      isSplit: () => this.isSplit(names),
+      hasGrown: () => this.hasGrown(names),
+      beforeRelease: () => members.forEach((one) => void this.tell(one)),
+      beforeRecord: () => members.forEach((one) => this.report(one)),
+    });
   }
 
   private membersOf(group: readonly string[]): Held[] {
@@ -241,23 +252,18 @@ export class Replicator implements Service {
   /** The writers of a volume that is shared over NFS are on other machines, so it has no instant in common with any. */
   private groupable(sets: Uses): Uses {
     return sets
+      .filter((names) => names.length > 1)
+      .map((names) => names.filter((name) => !this.deps.leases.lacks(name)))
       .map((names) => names.flatMap((name) => this.deps.volumes.get('', name) ?? []))
       .map((volumes) => volumes.filter((one) => !isSharedOverNfs(one) && !isBeingReclaimed(one)))
       .filter((volumes) => volumes.length > 1 && this.homes.canShare(volumes))
       .map((volumes) => volumes.map(({ metadata }) => metadata.name));
   }
 
-  /** False in the middle of a failover, and while this node has still to take a member back, as after a reboot. */
-  private isWhole(group: readonly string[]): boolean {
-    const { leaseOf } = this.deps.leases;
-    const isSettled = (name: string) => {
-      const [lease, state] = [leaseOf(name), this.held.get(name)];
-      if (leaderOf(name, leaseOf) !== undefined) return false;
-      // The cache must have seen the write that began the term, which may name followers.
-      if (state) return termOf(lease) >= state.term;
-      return !lease || lastHolderOf(lease) !== this.node || !(lease.spec?.holderIdentity || isIncomplete(lease));
-    };
-    return group.length === 1 || group.every(isSettled);
+  private async isSplit(names: readonly string[]): Promise<boolean> {
+    const uses = await this.deps.used();
+    const groupOf = joined(this.groupable(uses));
+    return uses.flat().some((one) => names.includes(one)) && new Set(names.map((one) => groupOf(one).join())).size > 1;
   }
 
   private async hasGrown(names: readonly string[]): Promise<boolean> {
@@ -269,9 +275,10 @@ export class Replicator implements Service {
     const { clock, isStalled, leases } = this.deps;
     const { volume, object, term, tracker, copied } = state;
     const [now, { syncMs, isManual }] = [clock.monotonicMs(), settingsOf(object)];
+    if (leases.groupOf(volume).volumes.join() !== state.group.join()) return;
     const least = tracker.least(term, syncMs, now);
-    if (isManual || mayBeCutShort(this.deps, this.node, object)) leases.demand(volume, { term: term + 1, count: 0 });
-    else if (least && !isStalled?.()) leases.demand(volume, least);
+    if (isManual || mayBeCutShort(this.deps, this.node, object)) leases.setMinSnapshot(volume, beyond(term));
+    else if (least && !isStalled?.()) leases.setMinSnapshot(volume, least);
     void this.tell(state);
     if (!copied) return;
     const instants = new Map([...copiedAtOf(leases.leaseOf(volume)), ...state.instants]);

@@ -1,92 +1,85 @@
 /**
  * Manages this node's right to write to replicated volumes: acquires, renews and releases their Leases according to
- * {@link planAcquisition}, and stops writers in time.
+ * {@link planGroup}. Whatever is asked for one volume applies to its whole group.
  */
 import type { Cancel } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
-import { safeSuffix, type Random } from '../../../base/random.js';
-import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import {
   COPIED_AT,
   FOLLOWERS,
   GIVE_UP,
+  GROUP,
   LEFT_BEHIND,
+  markOf,
+  recordNameOf,
   UNCHANGED,
   type LeaseNotes,
 } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import { VolumeBusyError } from '../mounts/payloads.js';
 import { VolumeError } from '../volume-error.js';
-import { leaderOf, planTogether } from './groups.js';
-import { HeldLease, type HeldLeaseDeps } from './held-lease.js';
+import { lineageFrom, othersIn } from './group-writer.js';
+import { groupAt, planGroup, siblingsOf, viewOf, type Group, type GroupStep, type Survey } from './groups.js';
+import { Holdings, type HoldingsDeps } from './holdings.js';
 import {
-  finalSnapshotOf,
-  isIncomplete,
+  abandonedAt,
+  beyond,
+  handedOverAt,
+  isOpen,
   isQuiet,
   lastHolderOf,
-  LEASE_NAMESPACE,
-  leaseNameOf,
   leastAfterTaking,
-  leastOf,
   leftBehind,
   needsChallenge,
-  planAcquisition,
   releasedLease,
+  stateOf,
   VOLUME_TAKEOVER_MS,
   termOf,
   volumeOfLease,
-  wasGivenUp,
-  type Claimed,
-  type Local,
 } from './lease-plan.js';
-import { LeaseSurveyor, type LeaseSurveyorDeps } from './lease-surveyor.js';
+import { LeaseSurveyor } from './lease-surveyor.js';
 import { LeaseWriter, type LeaseWriterDeps } from './lease-writer.js';
-import { continued } from './lineage.js';
 import { orAfter } from './patience.js';
-import { newestOf, type SnapshotNumber } from './snapshot-number.js';
+import { newestOf, oldestOf, type SnapshotNumber } from './snapshot-number.js';
 
-export interface WriteLeasesDeps extends LeaseWriterDeps, Omit<HeldLeaseDeps, 'liveness'>, LeaseSurveyorDeps {
+export interface WriteLeasesDeps extends LeaseWriterDeps, HoldingsDeps {
   /** Whether this node has a copy of the volume, and the Lease's holder is not ready. */
   readonly isHolderLost?: (volume: string, lease: Lease) => boolean;
-  readonly random: Random;
-  /** The volumes that have frozen writers here. */
-  readonly pausedVolumes: () => Promise<readonly string[]>;
-  /** Whether a shutdown may keep this node from sending what it writes to the volume. */
-  readonly mayBeCutShort?: (volume: string) => boolean;
+  /** The volumes that belong in one group with this one, sorted. */
+  readonly wantedGroup?: (volume: string) => Promise<readonly string[]>;
   /** Clears away the volume itself, so that it can be made from this snapshot. */
   readonly discard: (volume: string, from: SnapshotNumber) => Promise<void>;
   /** Makes the volume from a snapshot. */
   readonly restore: (volume: string, from: SnapshotNumber) => Promise<void>;
   /** This node took the volume without the final copy of the node that had it. */
   readonly onFailedOver?: (volume: string, from: string, leftBehind: string) => void;
+  /** This node took the volume from a node whose disk was rolled back. */
+  readonly onRolledBack?: (volume: string, from: string) => void;
 }
-
-/** `first` is a volume of the same group that is to be taken before. */
-type Step = Claimed & { readonly first?: string };
 
 /** A pod waits here for a volume that is about to be free, rather than to come back later each time. */
 const WAIT_MS = 8_000;
 const CHECK_MS = 500;
+const JOIN_MS = 50;
 const SWEEP_MS = 2_000;
 /** The poll interval: there is no notification when a copy has arrived. */
 const LOOK_MS = 1_000;
 const STOP_MS = 5_000;
-const TERM_ID_LENGTH = 8;
-const PLAN_AGAIN: Step = { type: 'wait', why: 'the majority was lost for a while', forMs: CHECK_MS };
+const PLAN_AGAIN: GroupStep = { type: 'wait', why: 'the majority was lost for a while', forMs: CHECK_MS };
 
 export class WriteLeases implements Service {
   readonly name = 'volumes/leases';
-  private readonly held = new Map<string, HeldLease>();
+  private readonly holdings: Holdings;
+  private readonly held: Holdings['held'];
   private readonly cancels: Cancel[] = [];
-  private readonly turns = new KeyedMutex();
   private readonly writer: LeaseWriter;
   private readonly surveyor: LeaseSurveyor;
   private readonly challenging = new Set<string>();
   private granted = 0;
-  /** Volumes that a pod or a load has had since this agent started. */
-  private readonly used = new Set<string>();
+  /** By volume, what {@link grants} was when a pod or a load last got it from this agent. */
+  private readonly used = new Map<string, number>();
   private changed = deferred();
   private sweeping: Promise<void> | undefined;
 
@@ -96,6 +89,8 @@ export class WriteLeases implements Service {
   ) {
     this.writer = new LeaseWriter(deps, node);
     this.surveyor = new LeaseSurveyor(deps, this.writer, node);
+    this.holdings = new Holdings(deps, this.writer, node);
+    this.held = this.holdings.held;
   }
 
   start(): Promise<void> {
@@ -107,12 +102,7 @@ export class WriteLeases implements Service {
         if (previous && previous.spec?.renewTime !== lease.spec?.renewTime && !isQuiet(lease))
           this.deps.liveness?.heard(lease.spec?.holderIdentity ?? '');
         this.surveyor.see(volume, lease);
-        // After a restart, the Leases that were held stay held.
-        if (!this.held.has(volume)) {
-          const isNamed = lease.spec?.holderIdentity === this.node;
-          const work = () => (isNamed ? this.adopt(volume, lease) : this.fenceLeftovers(volume));
-          this.inBackground(volume, 'failed to adopt a volume lease', work);
-        }
+        this.holdings.follow(volume);
         this.wake();
       },
       onDelete: ({ metadata }) => {
@@ -120,10 +110,13 @@ export class WriteLeases implements Service {
         if (volume === undefined) return;
         this.surveyor.forget(volume);
         this.used.delete(volume);
-        this.held.get(volume)?.deleted();
-        this.inBackground(volume, 'failed to remove the receipt of a volume lease', async () => {
-          if (!this.held.has(volume)) await this.writer.receipts.forget(volume);
-        });
+        this.held.get(volume)?.deleted(volume);
+        const forget = async () => this.held.has(volume) || this.writer.receipts.forget(volume);
+        this.inBackground(
+          volume,
+          'failed to remove the receipt of a volume lease',
+          this.holdings.locked([volume], forget),
+        );
         this.wake();
       },
     });
@@ -131,11 +124,12 @@ export class WriteLeases implements Service {
       clock.interval(CHECK_MS, () => {
         this.surveyor.connectedMs();
         this.deps.liveness?.look();
-        this.held.forEach((held) => held.check());
-        this.challengeLostHolders();
+        new Set(this.held.values()).forEach((held) => held.check());
+        this.checkUnheld();
       }),
       clock.interval(SWEEP_MS, () => {
-        this.sweeping ??= this.endAbandoned()
+        this.sweeping ??= this.holdings
+          .endAbandoned()
           .catch((error: unknown) => this.deps.log.warn('failed to end frozen writers', { error: errorText(error) }))
           .finally(() => (this.sweeping = undefined));
       }),
@@ -143,12 +137,15 @@ export class WriteLeases implements Service {
     return Promise.resolve();
   }
 
-  /** The wait for a quiet Lease begins when its holder is lost, not only when a pod asks for the volume. */
-  private challengeLostHolders(): void {
+  private checkUnheld(): void {
     const { hasMajority, isHolderLost, leases } = this.deps;
     for (const lease of leases.list()) {
       const volume = volumeOfLease(lease.metadata.name);
-      if (volume !== undefined && isHolderLost?.(volume, lease) && hasMajority()) this.challenge(volume, lease);
+      if (volume === undefined || this.held.get(volume)?.isUsable) continue;
+      if (recordNameOf(volume, this.holdings.cached) !== volume) continue;
+      if (lastHolderOf(lease) === this.node) this.holdings.follow(volume);
+      // The wait for a quiet Lease begins when its holder is lost, not only when a pod asks for the volume.
+      else if (isHolderLost?.(volume, lease) && hasMajority()) this.challenge(volume, lease);
     }
   }
 
@@ -158,38 +155,15 @@ export class WriteLeases implements Service {
     void this.writer.challenge(volume, lease).finally(() => this.challenging.delete(volume));
   }
 
-  /** Kills frozen writers that no renewal will thaw: their Lease was deleted, or taken while no agent ran here. */
-  private async endAbandoned(): Promise<void> {
-    const { leases, pausedVolumes } = this.deps;
-    if (!leases.hasSynced) return;
-    for (const volume of await pausedVolumes()) {
-      if (this.held.has(volume)) continue;
-      await this.turns.take(volume, async () => {
-        if (this.held.has(volume)) return;
-        // The cache may be older than this node's receipts.
-        const newest = await this.writer.read(volume);
-        if (!newest || !(await this.adopt(volume, newest))) await this.endPaused(volume);
-      });
-    }
-  }
-
-  private async endPaused(volume: string): Promise<void> {
-    if (!(await this.deps.pausedVolumes()).includes(volume)) return;
-    await this.deps.stopWriters(volume);
-    this.deps.onFenced(volume, 'it lost its Lease while they were frozen');
-  }
-
   /** For a shutdown. Frozen writers cannot stop by themselves, and on cgroup v1 a runtime cannot kill them either. */
   async killFrozen(): Promise<void> {
-    for (const volume of await this.deps.pausedVolumes()) {
-      await this.deps.stopWriters(volume);
-      this.deps.onFenced(volume, 'it shut down while they were frozen');
-    }
+    for (const volume of await this.deps.pausedVolumes())
+      await this.holdings.endPaused(volume, 'it shut down while they were frozen');
   }
 
   async stop(): Promise<void> {
     for (const cancel of this.cancels.splice(0)) cancel();
-    await Promise.all([...this.held.values()].map((held) => held.fenceIfReplaceable()));
+    await Promise.all([...new Set(this.held.values())].map((held) => held.fenceIfReplaceable()));
     // The next agent recognizes its Leases by the receipts. A disk that hangs must not keep this one from stopping.
     await orAfter(this.deps.clock, this.writer.receipts.saved(), undefined, STOP_MS);
   }
@@ -197,7 +171,8 @@ export class WriteLeases implements Service {
   /** Volumes that this node may write to now, with how often each had another holder before. */
   holding(): ReadonlyMap<string, number> {
     const valid = [...this.held].filter(([, held]) => held.isUsable);
-    return new Map(valid.map(([volume, { term }]) => [volume, term]));
+    const changing = [...this.holdings.regrouping].filter(([, held]) => held.leftMs > 0);
+    return new Map([...changing, ...valid].map(([volume, { term }]) => [volume, term]));
   }
 
   /**
@@ -206,11 +181,10 @@ export class WriteLeases implements Service {
    */
   returned(): ReadonlyMap<string, SnapshotNumber> {
     const returned = new Map<string, SnapshotNumber>();
-    for (const lease of this.deps.leases.list()) {
-      const volume = volumeOfLease(lease.metadata.name);
-      const final = finalSnapshotOf(lease);
-      const isMine = lastHolderOf(lease) === this.node && !lease.spec?.holderIdentity && !isIncomplete(lease);
-      if (volume !== undefined && final && isMine) returned.set(volume, final);
+    for (const volume of this.deps.leases.list().flatMap(({ metadata }) => volumeOfLease(metadata.name) ?? [])) {
+      const lease = this.recordOf(volume);
+      const final = lastHolderOf(lease) === this.node && handedOverAt(lease);
+      if (final) returned.set(volume, final);
     }
     return returned;
   }
@@ -220,15 +194,34 @@ export class WriteLeases implements Service {
    * longer.
    */
   async acquire(volume: string): Promise<void> {
+    await this.obtain(volume);
+    // A pod must not write to several volumes before they have one record, or one could fail over without the others.
+    const { clock, wantedGroup } = this.deps;
+    for (const untilMs = clock.monotonicMs() + WAIT_MS; clock.monotonicMs() < untilMs; await clock.sleep(JOIN_MS)) {
+      const wanted = (await wantedGroup?.(volume)) ?? [];
+      const isHeld = (one: string) =>
+        this.holding().has(one) || (this.used.has(one) && this.recordOf(one)?.spec?.holderIdentity === this.node);
+      const [held, names] = [this.held.get(volume), wanted.filter(isHeld)];
+      if (wanted.length < 2) return;
+      // Nobody can take a volume that is usable without renewals.
+      if (held?.isUsable && (!held.isRenewed || names.every((one) => held.group.volumes.includes(one)))) return;
+      if (names.every((one) => this.isRenewed(one))) await this.regroup(names);
+    }
+    throw new VolumeBusyError(`volume ${volume} has yet to be grouped with the other volumes of its pod`);
+  }
+
+  private async obtain(volume: string): Promise<void> {
     const { clock } = this.deps;
     const untilMs = clock.monotonicMs() + WAIT_MS;
+    const approach = async (group: Group) => {
+      const next = await this.approach(volume, group);
+      // A volume that no pod has got could be released as soon as the lock is free.
+      return next.type !== 'wait' && (await this.grant(volume)) ? undefined : next;
+    };
     for (;;) {
-      const step = await this.turns.take(volume, async () =>
-        (await this.grant(volume)) ? undefined : this.approach(volume, await this.writer.read(volume), false),
-      );
+      const step = await this.holdings.withGroup(volume, approach, () => this.grant(volume));
       if (!step) return;
       if (step.type !== 'wait') continue;
-      if (step.first !== undefined) await this.pursue(step.first);
       const left = untilMs - clock.monotonicMs();
       if (left <= 0) throw new VolumeBusyError(`Multi-Attach error for volume "${volume}" ${step.why}`);
       await this.event(Math.min(left, (step.forMs ?? LOOK_MS) + 10));
@@ -239,153 +232,116 @@ export class WriteLeases implements Service {
    * Takes back a volume that this node never handed over, whether a pod wants it or not: its newest writes still have
    * to be copied. Undefined when there is nothing to take back.
    */
-  resume(volume: string, hasAskedCopies: boolean): Promise<Claimed | undefined> {
-    return this.turns.take(volume, async () => {
-      if (this.held.has(volume)) return undefined;
-      const lease = await this.writer.read(volume);
-      if (!lease || lastHolderOf(lease) !== this.node) return undefined;
-      return lease.spec?.holderIdentity || isIncomplete(lease)
-        ? this.approach(volume, lease, hasAskedCopies)
-        : undefined;
+  async resume(volume: string): Promise<GroupStep | undefined> {
+    if (this.held.has(volume)) return undefined;
+    return this.holdings.withGroup(volume, async (group) => {
+      const isDue = !this.held.has(volume) && lastHolderOf(group.lease) === this.node && isOpen(group.lease);
+      return isDue ? this.approach(volume, group) : undefined;
     });
   }
 
   private async grant(volume: string): Promise<boolean> {
-    const held = this.held.get(volume);
-    if (!held || !(await held.isReadyForPod())) return false;
-    held.grant = ++this.granted;
-    this.used.add(volume);
+    if (!(await this.held.get(volume)?.isReadyForPod(volume))) return false;
+    this.used.set(volume, ++this.granted);
     return true;
   }
 
   /** Takes and makes a volume that no pod has asked for, if it is free. With `lease`, only from that version. */
-  pursue(volume: string, lease?: Lease): Promise<void> {
-    return this.turns.take(volume, async () => {
-      if (!this.held.has(volume))
-        return void (await this.approach(volume, lease ?? (await this.writer.read(volume)), false));
-      const { hasVolume, snapshots } = await this.deps.local(volume);
-      const newest = newestOf(snapshots);
-      if (!hasVolume && newest && this.holding().has(volume)) await this.deps.restore(volume, newest);
-    });
-  }
-
-  /** Gives up a volume whose group has failed over without it. What no snapshot has goes to the trash. */
-  yieldToLeader(volume: string): Promise<void> {
-    return this.turns.take(volume, async () => {
-      const { hasVolume, snapshots } = await this.deps.local(volume);
-      const [newest, held] = [newestOf(snapshots), this.held.get(volume)];
-      if (!newest || !(hasVolume || held)) return;
-      const lease = await this.writer.read(volume);
-      const group = [{ volume, lease }, ...(await this.surveyor.surveyGroup(lease))];
-      if (
-        lastHolderOf(lease) !== this.node ||
-        !leaderOf(volume, (name) => group.find((one) => one.volume === name)?.lease)
-      )
-        return;
-      await this.deps.stopWriters(volume);
-      await held?.release(newest, false);
-      await this.deps.discard(volume, newest);
+  tryAcquire(volume: string, lease?: Lease): Promise<void> {
+    return this.holdings.withGroup(volume, async (group) => {
+      if (!lease || lease.metadata.resourceVersion === group.lease?.metadata.resourceVersion)
+        await this.approach(volume, group);
     });
   }
 
   /** Takes one step towards acquiring the right to write, and returns that step. */
-  private async approach(volume: string, lease: Lease | undefined, hasAskedCopies: boolean): Promise<Step> {
+  private async approach(volume: string, group: Group): Promise<GroupStep> {
     const outages = this.surveyor.outages();
-    const own = await this.surveyor.survey(volume, lease, hasAskedCopies);
-    const others = await this.surveyor.surveyGroup(lease);
-    const { step, first, followers, stale = [] } = planTogether(own, others);
-    for (const one of step.type === 'wait' ? [own, ...others] : [])
-      if (one.local.isOtherInstance) this.challenge(one.volume, one.lease);
-    if (first !== undefined) return { ...step, first };
-    if (step.type === 'held' && lease) await (await this.adopt(volume, lease))?.confirm();
+    const { members, idleMs } = await this.surveyor.survey(group);
+    const step = planGroup(volume, group, members, idleMs);
+    if (step.type === 'wait' && members[0]?.local.isOtherInstance) this.challenge(group.name, group.lease);
+    if (step.type === 'held') await (await this.holdings.adopt(group))?.confirm();
     if (step.type !== 'take') return step;
-    for (const other of stale) if (!(await this.discardGivenUp(other))) return PLAN_AGAIN;
     // What was written here before others had the volume must be gone first: an agent that is killed between the two
     // would go on with it.
-    if (step.from) await this.deps.discard(volume, step.from);
+    for (const one of step.restored) await this.deps.discard(one.volume, one.number);
     // A pool can hang through an outage, after which the holder is due its grace period.
-    if (lease?.spec?.holderIdentity && outages !== this.surveyor.outages()) return PLAN_AGAIN;
-    if ((await this.take(volume, lease, own.local, 0, followers)) && step.from)
-      await this.deps.restore(volume, step.from);
+    if (group.lease?.spec?.holderIdentity && outages !== this.surveyor.outages()) return PLAN_AGAIN;
+    if (!(await this.take(group, step.members))) return step;
+    for (const one of step.restored) await this.deps.restore(one.volume, one.number);
+    await this.held.get(volume)?.prepare();
     return step;
-  }
-
-  /** What no snapshot has goes to the trash. Returns false if the volume was taken meanwhile. */
-  private discardGivenUp(volume: string): Promise<boolean> {
-    return this.turns.take(volume, async () => {
-      const newest = newestOf((await this.deps.local(volume)).snapshots);
-      if (!newest || this.held.has(volume) || !wasGivenUp(await this.writer.read(volume))) return false;
-      await this.deps.discard(volume, newest);
-      return true;
-    });
   }
 
   /**
    * Begins a new term, later than `after` and than that of any snapshot here. Returns false if another writer was
    * first.
    */
-  private async take(
-    volume: string,
-    lease: Lease | undefined,
-    local: Local,
-    after = 0,
-    followers: readonly string[] = [],
-  ): Promise<boolean> {
-    const newest = newestOf(local.snapshots);
-    const term = Math.max(termOf(lease), newest?.term ?? 0, after) + 1;
-    const lineage = local.isShared ? [] : continued(local.lineage ?? [], newest, term, this.termId());
-    const least = leastAfterTaking(lease, local, term);
-    // If another node held the Lease meanwhile, the writers were stopped. Otherwise the old lease must not renew
-    // concurrently with this write.
-    await this.held.get(volume)?.end(lease);
-    // A new term would thaw them, although another node may have written since they were frozen.
-    await this.endPaused(volume);
-    const askedMs = this.deps.clock.monotonicMs();
-    // This write may be the last one that finds a majority.
-    const demanded = !local.isShared && this.deps.mayBeCutShort?.(volume) ? { term: term + 1, count: 0 } : least;
-    const isReturn = (lastHolderOf(lease) ?? this.node) === this.node;
-    const left = lease && !isReturn && least?.term === term ? leftBehind(lease, this.node) : '';
-    const moved = isReturn ? {} : { [COPIED_AT]: '', [UNCHANGED]: '', [LEFT_BEHIND]: left };
-    const notes = { [FOLLOWERS]: followers.join(), [GIVE_UP]: '', ...moved };
-    const written = await this.writer.hold(volume, lease, { term, lineage, least: demanded, isUnfenced: false, notes });
-    if (written) await this.track(volume, written).taken(askedMs, local.isShared === true);
-    if (written && left) this.deps.onFailedOver?.(volume, lastHolderOf(lease) ?? '', left);
-    return written !== undefined;
+  private async take(group: Group, members: readonly Survey[], after = 0): Promise<boolean> {
+    const { clock, mayBeCutShort, onFailedOver, onRolledBack } = this.deps;
+    const { name, lease, volumes } = group;
+    const own = members.find(({ volume }) => volume === name)?.local;
+    const term =
+      Math.max(termOf(lease), newestOf(members.flatMap(({ local }) => local.snapshots))?.term ?? 0, after) + 1;
+    const least = oldestOf(members.flatMap((one) => leastAfterTaking(one.lease, one.local, term) ?? []));
+    const followers = least?.term === term ? await this.followersOf(group) : '';
+    for (const volume of volumes) {
+      // If another node held the Lease meanwhile, the writers were stopped. Otherwise the old lease must not renew
+      // concurrently with this write.
+      await this.held.get(volume)?.end(group);
+      // A new term would thaw them, although another node may have written since they were frozen.
+      await this.holdings.endPaused(volume);
+    }
+    const [askedMs, last] = [clock.monotonicMs(), lastHolderOf(lease) ?? this.node];
+    const isFailover = last !== this.node && least?.term === term;
+    const left = lease && isFailover && stateOf(lease) !== 'rolled-back' ? leftBehind(lease, this.node) : '';
+    const moved = last === this.node ? {} : { [COPIED_AT]: '', [UNCHANGED]: '', [LEFT_BEHIND]: left };
+    const written = await this.writer.hold(name, lease, {
+      term,
+      lineage: own?.isCsi ? [] : lineageFrom(own, term, this.holdings.termId()),
+      // This write may be the last one that finds a majority.
+      least: !own?.isCsi && volumes.some((one) => mayBeCutShort?.(one)) ? beyond(term) : least,
+      isUnfenced: false,
+      mark: volumes.length > 1 ? markOf(lease) : undefined,
+      // A volume that joins after it was surveyed must stay outside.
+      notes: {
+        [GIVE_UP]: '',
+        ...moved,
+        ...(followers && { [FOLLOWERS]: followers }),
+        ...(markOf(lease) && { [GROUP]: othersIn(volumes, name) }),
+      },
+    });
+    if (!written) return false;
+    await this.holdings.track({ ...group, lease: written }, { isTaken: true }).taken(askedMs);
+    for (const volume of isFailover ? volumes : []) {
+      if (left) onFailedOver?.(volume, last, left);
+      else onRolledBack?.(volume, last);
+    }
+    return true;
   }
 
-  /** Goes on with a Lease that this boot of the machine holds. */
-  private async adopt(volume: string, lease: Lease): Promise<HeldLease | undefined> {
-    if (this.held.has(volume) || (await this.writer.authorOf(volume, lease)) !== 'self') return this.held.get(volume);
-    return this.track(volume, lease, await this.writer.isStillUnfenced(volume, lease));
+  /** The siblings that must fail over to this node too, or their last holder could go on with later writes to them. */
+  private async followersOf(group: Group): Promise<string> {
+    const [last, followers] = [lastHolderOf(group.lease), [] as string[]];
+    for (const one of last === this.node ? [] : siblingsOf(group))
+      if (lastHolderOf(group.leases.get(one)) === last && (await this.deps.local(one)).snapshots.length > 0)
+        followers.push(one);
+    return followers.join();
   }
 
-  /**
-   * Unfenced writers outlive their agent. If the Lease went to another node meanwhile, as after a restore, nothing else
-   * stops them.
-   */
-  private async fenceLeftovers(volume: string): Promise<void> {
-    if (this.held.has(volume) || (await this.writer.receipts.of(volume))?.isUnfenced !== true) return;
-    await this.deps.stopWriters(volume);
-    this.deps.onFenced(volume, 'its Lease no longer names this node');
-    await this.writer.receipts.disown(volume);
+  /** See {@link Holdings.regroup}. */
+  regroup(volumes: readonly string[], isSplit = false): Promise<void> {
+    return this.holdings.regroup(volumes, isSplit);
   }
 
-  private track(volume: string, lease: Lease, isUnfenced = false): HeldLease {
-    const onEnd = () => void (this.held.get(volume) === held && this.held.delete(volume));
-    const deps = {
-      ...this.deps,
-      writer: this.writer,
-      termId: () => this.termId(),
-      onEnd,
-      isSelfRemoved: () => this.deps.isRemoved(this.node),
-    };
-    const held: HeldLease = new HeldLease(deps, volume, lease, isUnfenced);
-    this.held.set(volume, held);
-    return held;
+  /** What this agent has written, or else what the cache has. */
+  groupOf(volume: string): Group {
+    return this.held.get(volume)?.group ?? groupAt(volume, this.holdings.cached);
   }
 
-  private termId(): string {
-    return safeSuffix(this.deps.random, TERM_ID_LENGTH);
+  /** Whether this node holds the volume without having its data. */
+  lacks(volume: string): boolean {
+    return this.held.get(volume)?.missing.has(volume) === true;
   }
 
   /** Rises whenever a pod gets a volume. */
@@ -394,31 +350,42 @@ export class WriteLeases implements Service {
   }
 
   /** From the next renewal on, no machine with an older copy takes over the volume automatically. */
-  demand(volume: string, least: SnapshotNumber): void {
-    const held = this.held.get(volume);
-    if (held) held.least = least;
+  setMinSnapshot(volume: string, least: SnapshotNumber): void {
+    this.held.get(volume)?.minSnapshots.set(volume, least);
   }
 
   /** Resolves when no older snapshot can take over any more in this term. */
-  async insist(volume: string, least: SnapshotNumber): Promise<void> {
+  async commitMinSnapshot(volume: string, least: SnapshotNumber): Promise<void> {
     const held = this.held.get(volume);
     if (!held) throw new VolumeError(`the write lease of volume ${volume} was lost`);
-    await held.insist(least);
+    await held.commitMinSnapshot(least);
   }
 
   /** Freezes the volume's writers for as long as this agent lives. */
   async freeze(volume: string): Promise<void> {
-    await this.held.get(volume)?.freeze();
+    await this.holdings.freeze(volume);
   }
 
-  /** Changes annotations of the Lease with its next renewal. */
+  /** Changes annotations of the Lease with its next renewal. The first volume speaks for its group. */
   note(volume: string, notes: LeaseNotes): void {
     const held = this.held.get(volume);
-    if (held) held.notes = { ...held.notes, ...notes };
+    if (held?.group.name === volume) held.notes = { ...held.notes, ...notes };
   }
 
-  /** Reads the cache. */
-  readonly leaseOf = (volume: string): Lease | undefined => this.deps.leases.get(LEASE_NAMESPACE, leaseNameOf(volume));
+  /** The cached record of the volume's group, as it applies to the volume. Only for reading. */
+  leaseOf(volume: string): Lease | undefined {
+    const [own, record] = [this.holdings.cached(volume), this.recordOf(volume)];
+    return record && record !== own ? viewOf(record, own) : own;
+  }
+
+  /** The cached record as it is stored. */
+  recordOf(volume: string): Lease | undefined {
+    return this.holdings.cached(recordNameOf(volume, this.holdings.cached));
+  }
+
+  readGroup(volume: string): Promise<Group> {
+    return this.writer.readGroup(volume);
+  }
 
   /** The oldest snapshot from which another machine may go on. If its count is 0, no copy is known to be that new. */
   least(volume: string): SnapshotNumber | undefined {
@@ -439,47 +406,40 @@ export class WriteLeases implements Service {
    * From the next renewal on, the term is later than `term`: a Lease restored from a backup is older than the snapshots
    * that machines have.
    */
-  surpass(volume: string, term: number): void {
+  raiseTerm(volume: string, term: number): void {
     const held = this.held.get(volume);
-    if (held) held.surpass(term);
-    // What only lay here since before a restore is older than what the other machine has.
+    if (held) held.raiseTerm(term);
+    // Only volumes that were used since this agent started are reacquired. Others are stale.
     else if (this.used.has(volume))
-      this.inBackground(volume, 'failed to reacquire a volume lease for a later term', () =>
-        this.takeBack(volume, term),
-      );
+      this.inBackground(volume, 'failed to reacquire a volume lease for a later term', this.takeBack(volume, term));
   }
 
   /**
    * Only a holder can give a volume's data a higher number. Does nothing if another node has acquired the volume
    * meanwhile.
    */
-  private async takeBack(volume: string, term: number): Promise<void> {
-    const lease = this.deps.leases.get(LEASE_NAMESPACE, leaseNameOf(volume));
-    if (!lease || !this.returned().has(volume)) return;
-    const local = { ...(await this.deps.local(volume)), node: this.node };
-    const step = planAcquisition(lease, local, 0);
-    if (step.type === 'take' && !step.from) await this.take(volume, lease, local, term);
+  private takeBack(volume: string, term: number): Promise<void> {
+    return this.holdings.withGroup(volume, async (group) => {
+      if (lastHolderOf(group.lease) !== this.node || stateOf(group.lease) !== 'released') return;
+      const step = planGroup(volume, group, (await this.surveyor.survey(group)).members, 0);
+      if (step.type === 'take' && step.restored.length === 0) await this.take(group, step.members, term);
+      await this.held.get(volume)?.prepare();
+    });
   }
 
   /**
    * Whether the Lease names this node, which then has the newest data of the volume unless its disk was rolled back.
    */
   isMine(volume: string): boolean {
-    const lease = this.deps.leases.get(LEASE_NAMESPACE, leaseNameOf(volume));
-    return lastHolderOf(lease) === this.node || this.held.get(volume)?.isValid === true;
+    return lastHolderOf(this.recordOf(volume)) === this.node || this.held.get(volume)?.isValid === true;
   }
 
-  /**
-   * Does something that would harm the volume unless {@link isMine}, which does not become so meanwhile. Says whether
-   * it did.
-   */
-  unlessMine(volume: string, work: () => Promise<void>): Promise<boolean> {
-    return this.turns.take(volume, async () => !this.isMine(volume) && work().then(() => true));
-  }
-
-  /** The same unless this agent holds the Lease. */
-  unlessHeld(volume: string, work: () => Promise<void>): Promise<boolean> {
-    return this.turns.take(volume, async () => !this.held.has(volume) && work().then(() => true));
+  /** Does the work unless one {@link isMine}, and says whether it did. None is taken meanwhile. */
+  unlessMine(volumes: readonly string[], work: () => Promise<void>): Promise<boolean> {
+    return this.holdings.locked(
+      volumes,
+      async () => !volumes.some((one) => this.isMine(one)) && work().then(() => true),
+    );
   }
 
   /**
@@ -495,37 +455,40 @@ export class WriteLeases implements Service {
   /**
    * Nobody writes any more, and the snapshot with all data is where the copies are.
    * @param grants as they were before that was found: a volume that a pod has got since is kept.
+   * @param volumes all that were found unused. A group with further members is kept.
    */
-  release(volume: string, final: SnapshotNumber | undefined, grants = this.granted): Promise<void> {
-    return this.turns.take(volume, async () => {
+  release(
+    volume: string,
+    final: SnapshotNumber | undefined,
+    grants = this.granted,
+    volumes: readonly string[] = [volume],
+  ): Promise<void> {
+    return this.holdings.locked(volumes, async () => {
       const held = this.held.get(volume);
-      if (held && held.grant <= grants) await held.release(final, true);
+      const isUnused = (one: string) => volumes.includes(one) && (this.used.get(one) ?? 0) <= grants;
+      if (held?.group.volumes.every(isUnused)) await held.release(final);
       // After a reboot `resume` is about to reacquire the Lease, and the caller must release it then.
-      if (
-        !held &&
-        !final &&
-        this.deps.leases.get(LEASE_NAMESPACE, leaseNameOf(volume))?.spec?.holderIdentity === this.node
-      )
+      if (!held && !final && this.recordOf(volume)?.spec?.holderIdentity === this.node)
         throw new VolumeBusyError(`an earlier boot of node ${this.node} still holds the Lease of volume ${volume}`);
     });
   }
 
   /** Stops the writers and lets a current copy take over, although it lacks the last writes. Says whether it did. */
   async abandon(volume: string, stopWriters = this.deps.stopWriters): Promise<boolean> {
-    // It takes no turn, because whoever has the turn may be waiting for the disk.
-    const [held, lease] = [this.held.get(volume), this.leaseOf(volume)];
-    const least = lease?.spec?.holderIdentity === this.node ? leastOf(lease) : undefined;
-    if (!lease || !least?.count || held?.least?.count === 0) return false;
+    // It takes no lock, because whoever has the lock may be waiting for the disk.
+    const [held, { name, lease, volumes }] = [this.held.get(volume), this.groupOf(volume)];
+    const final = lease?.spec?.holderIdentity === this.node && abandonedAt(lease);
+    if (!lease || !final || (held?.least?.term ?? 0) > termOf(lease)) return false;
+    if (held) return held.abandon(stopWriters).then(() => !this.held.has(volume));
     // The Lease of an earlier boot may as well be that of a clone.
-    this.challenge(volume, lease);
-    if (!held && this.surveyor.idleMs(volume, lease) < VOLUME_TAKEOVER_MS) return false;
-    if (!held) return stopWriters(volume).then(() => this.writer.release(volume, releasedLease(lease, least, false)));
-    await held.abandon(() => stopWriters(volume));
-    return !this.held.has(volume);
+    this.challenge(name, lease);
+    if (this.surveyor.idleMs(name, lease) < VOLUME_TAKEOVER_MS) return false;
+    for (const one of volumes) await stopWriters(one);
+    return (await this.writer.release(name, releasedLease(lease, final, 'true'))) !== undefined;
   }
 
-  private inBackground(volume: string, failure: string, work: () => Promise<unknown>): void {
-    this.turns.take(volume, work).catch((error: unknown) => {
+  private inBackground(volume: string, failure: string, work: Promise<unknown>): void {
+    work.catch((error: unknown) => {
       this.deps.log.warn(failure, { volume, error: errorText(error) });
     });
   }

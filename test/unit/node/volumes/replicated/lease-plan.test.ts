@@ -66,7 +66,7 @@ describe('who may write to a replicated volume', () => {
   });
 
   it('is, of a volume that all machines reach, whoever asks once the holder has stopped, but never of a device', () => {
-    const shared: Local = { ...local(true), isShared: true };
+    const shared: Local = { ...local(true), isCsi: true };
     assert.equal(plan(undefined, shared, 0), 'take as it is');
     assert.match(plan(heldBy('other'), shared, VOLUME_TAKEOVER_MS - 1), /^wait/);
     assert.equal(plan(heldBy('other'), shared, VOLUME_TAKEOVER_MS), 'take as it is');

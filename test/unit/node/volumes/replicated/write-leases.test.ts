@@ -137,13 +137,13 @@ describe('the right to write to a volume', () => {
   });
 
   it('gets a later term than any snapshot has', async () => {
-    a.surpass('v', 5);
+    a.raiseTerm('v', 5);
     await pass(2 * VOLUME_RENEW_MS);
     assert.equal(a.holding().get('v'), 6);
   });
 
   it('is not given back with a snapshot that an older one would pass for', async () => {
-    a.surpass('v', 5);
+    a.raiseTerm('v', 5);
     await a.release('v', COPY);
     assert.equal(holder(), 'a');
   });
@@ -151,18 +151,18 @@ describe('the right to write to a volume', () => {
   it('is taken back for a later term, unless another machine has it by then', async () => {
     await a.release('v', COPY);
     await pass(0);
-    a.surpass('v', 5);
+    a.raiseTerm('v', 5);
     await pass(0);
     assert.equal(a.holding().get('v'), 6);
     await a.release('v', undefined);
     await b.acquire('v');
-    a.surpass('v', 7);
+    a.raiseTerm('v', 7);
     await pass(VOLUME_RENEW_MS);
     assert.equal(holder(), 'b');
   });
 
   it('goes to an outdated copy only when the Node of the lost holder is deleted', async () => {
-    a.demand('v', { term: 2, count: 0 });
+    a.setMinSnapshot('v', { term: 2, count: 0 });
     await firstIsLost();
     await Promise.all([assert.rejects(b.acquire('v'), /older than what node a has/), pass(VOLUME_TAKEOVER_MS)]);
     gone.push('a');
@@ -171,10 +171,10 @@ describe('the right to write to a volume', () => {
   });
 
   it('goes to a copy that is up to date, and keeps from it what the former holder sends late', async () => {
-    a.demand('v', COPY);
+    a.setMinSnapshot('v', COPY);
     await firstIsLost();
     let removals = 0;
-    const arrive = () => b.unlessMine('v', async () => void removals++);
+    const arrive = () => b.unlessMine(['v'], async () => void removals++);
     await Promise.all([arrive(), b.acquire('v'), arrive()]);
     assert.deepEqual([holder(), removals], ['b', 1]);
   });
@@ -211,7 +211,7 @@ describe('the right to write to a volume', () => {
     const rebooted = await machine('a', 'second boot');
     await assert.rejects(rebooted.release('v', undefined), /an earlier boot of node a still holds/);
     await pass(VOLUME_TAKEOVER_MS);
-    await rebooted.resume('v', false);
+    await rebooted.resume('v');
     await rebooted.release('v', undefined);
     assert.equal(holder(), '');
   });

@@ -1,0 +1,161 @@
+/** How volumes enter and leave a group, and what becomes of the groups of 0.3.0, which have a Lease for each member. */
+import assert from 'node:assert/strict';
+import { LEASES, NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
+import { COPIES, nodesOfVolume } from '../../src/api/storage/claims.js';
+import { FOLLOWERS, GIVE_UP, RECORD } from '../../src/api/storage/lease-notes.js';
+import { groupAt } from '../../src/node/volumes/replicated/groups.js';
+import {
+  LEASE_NAMESPACE,
+  leaseNameOf,
+  LEAST_SNAPSHOT,
+  QUIET,
+  stateOf,
+  termOf,
+} from '../../src/node/volumes/replicated/lease-plan.js';
+import { DiskImage, includes, type Content } from '../simulator/sim-snapshot-disk.js';
+import type { VolumeMachine } from '../simulator/sim-volume-machine.js';
+import { World } from './volume-world.js';
+
+describe('the record of a group of volumes', function () {
+  this.timeout(60_000);
+  let world: World;
+  let a: VolumeMachine, b: VolumeMachine;
+
+  const members = () => groupAt('wal', world.ownLeaseOf).volumes.join();
+  const until = (what: string, isSo: () => boolean) => world.clock.run(isSo, { limitMs: 100_000, what });
+  const annotate = (volume: string, annotations: object, spec = {}) =>
+    world.api.patch(LEASES, LEASE_NAMESPACE, leaseNameOf(volume), 'merge', { metadata: { annotations }, spec });
+  const disturbances = () => ['start', 'frozen', 'killed'].map((what) => world.tally.get(what) ?? 0);
+
+  async function found(peers = 3, failover?: string): Promise<void> {
+    world = new World(1);
+    world.found(peers, 1, ['wal', 'data'], failover);
+    [a, b] = world.machines as [VolumeMachine, VolumeMachine];
+    await world.clock.run(20_000);
+    assert.deepEqual([world.writer?.name, members()], ['a', 'data,wal']);
+  }
+
+  function bootWith(machine: VolumeMachine, image: DiskImage): void {
+    machine.switchOff(true);
+    machine.image = image;
+    machine.boot();
+    machine.startAgent();
+  }
+
+  async function asEarlierRelease(): Promise<void> {
+    a.killAgent();
+    for (const name of world.volumeNames)
+      await annotate(name, { [RECORD]: null, [QUIET]: null, [LEAST_SNAPSHOT]: null });
+  }
+
+  afterEach(() => assert.deepEqual(world.problems, []));
+
+  it('is the only Lease that is written while the pod writes, and names each set by one number', async () => {
+    await found();
+    const before = world.ownLeaseOf('wal')?.metadata.resourceVersion;
+    await world.clock.run(30_000);
+    assert.equal(world.ownLeaseOf('wal')?.metadata.resourceVersion, before);
+    assert.equal([...b.imageOf('wal').snapshots.keys()].at(-1), [...b.image.snapshots.keys()].at(-1));
+  });
+
+  for (const peers of [2, 3]) {
+    it(`is dissolved and formed again under running writers, with ${peers} peers`, async () => {
+      await found(peers);
+      world.uses = [['data'], ['wal']];
+      await until('it is dissolved', () => members() === 'wal');
+      await world.clock.run(15_000);
+      world.uses = undefined;
+      await until('it is formed', () => members() === 'data,wal');
+      await world.clock.run(15_000);
+      assert.deepEqual([disturbances(), b.image.trash, b.imageOf('wal').trash], [[1, 0, 0], [], []]);
+    });
+  }
+
+  for (const [kept, left] of [
+    ['data', 'wal'],
+    ['wal', 'data'],
+  ] as const) {
+    it(`lets ${left} go with all its writes while a pod keeps ${kept}`, async () => {
+      await found();
+      world.isIdle = true;
+      world.uses = [[kept]];
+      await until('it is released', () => stateOf(world.leaseOf(left)) === 'released');
+      assert.ok(b.imageOf(left).has(a.imageOf(left).volume as Content));
+      assert.deepEqual([stateOf(world.leaseOf(kept)), disturbances()], ['held', [1, 0, 0]]);
+    });
+
+    it(`keeps ${kept} writable when the Lease of ${left} is deleted`, async () => {
+      await found();
+      await world.api.delete(LEASES, LEASE_NAMESPACE, leaseNameOf(left));
+      await world.clock.run(6_000);
+      assert.deepEqual([[...(a.agent?.leases.holding().keys() ?? [])], disturbances()], [[kept], [1, 0, 0]]);
+    });
+
+    it(`leaves ${kept} free to move when the Lease of ${left} is deleted after their release`, async () => {
+      await found();
+      world.isScaledUp = false;
+      await world.clock.run(10_000);
+      a.switchOff(true);
+      await world.api.delete(LEASES, LEASE_NAMESPACE, leaseNameOf(left));
+      b.acquire(kept);
+      await until('b has it', () => includes(b.imageOf(kept).volume, a.imageOf(kept).volume as Content));
+    });
+
+    it(`is given up as a whole by an annotation on ${left}, although only that lists the copy`, async () => {
+      await found();
+      bootWith(a, new DiskImage());
+      await world.api.patch(PERSISTENTVOLUMES, '', kept, 'merge', { metadata: { annotations: { [COPIES]: 'a' } } });
+      await annotate(left, { [GIVE_UP]: 'a' });
+      await until('both list the copy', () =>
+        world.api.all(PERSISTENTVOLUMES).every((one) => nodesOfVolume(one).includes('b')),
+      );
+      world.deletePod();
+      await until('the pod runs on b', () => world.writer === b);
+    });
+  }
+
+  for (const failover of ['automatic', 'manual']) {
+    it(`returns from the copy to a disk that was rolled back, if its pod must run there (${failover})`, async () => {
+      await found(3, failover);
+      const old = a.image.copy();
+      await world.clock.run(20_000);
+      world.isIdle = true;
+      await world.clock.run(20_000);
+      const last = a.image.volume as Content;
+      world.shunned = 'b';
+      bootWith(a, old);
+      await until('the pod runs', () => world.writer === a);
+      assert.ok(includes(a.image.volume, last));
+      assert.deepEqual([world.tally.get('VolumeRolledBack'), world.tally.get('VolumeDataOutdated')], [2, undefined]);
+    });
+  }
+
+  it('is formed by the upgraded holder of a group of 0.3.0, whose pod runs on', async () => {
+    await found();
+    await asEarlierRelease();
+    a.startAgent();
+    await world.clock.run(20_000);
+    assert.deepEqual([members(), disturbances()], ['data,wal', [1, 0, 0]]);
+  });
+
+  it('is not made by a failover from a holder of 0.3.0, until its Node is deleted', async () => {
+    await found();
+    await asEarlierRelease();
+    a.switchOff(false);
+    await world.clock.run(60_000);
+    assert.equal(world.tally.get('start'), 1);
+    await world.api.delete(NODES, '', 'a');
+    await until('the pod runs on b', () => world.writer === b && members() === 'data,wal');
+  });
+
+  it('completes a failover that a node of 0.3.0 has begun, although the former writer returns first', async () => {
+    await found();
+    await asEarlierRelease();
+    for (const one of [a, b]) one.switchOff(true);
+    await annotate('data', { [FOLLOWERS]: 'wal' }, { holderIdentity: 'b', leaseTransitions: termOf(world.lease) + 1 });
+    bootWith(a, a.image);
+    await world.clock.run(30_000);
+    bootWith(b, b.image);
+    await until('the pod runs', () => world.writer !== undefined && members() === 'data,wal');
+  });
+});
