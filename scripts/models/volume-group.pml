@@ -1,147 +1,208 @@
 /*
- * One owner record for a group of volumes (ADR 74; groups.ts and group-writer.ts in src/node/volumes/replicated).
- * volume-lease.pml checks a single Lease, which a formed group is. This model checks how two volumes enter and leave a group.
+ * One owner record for a group of volumes (ADR 74; recordNameOf in src/api/storage/lease-notes.ts, and group-writer.ts in
+ * src/node/volumes/replicated). volume-lease.pml checks a single Lease, which a settled group is. This model checks how
+ * groups merge, split and lose a member.
  *
- * The Lease of volume A is the record. B is a member while both Leases have the same mark. The Leases are read one after
- * the other, every write names the version that it is based on, and an agent can restart between any two steps while its
- * writers run on. A machine can reboot at any time, so the whole cluster can. Any node may take an expired Lease, as it
- * may when the holder's Node was deleted. A clone is a node like any other here.
+ * One pod has the volumes in the bit set PART, which includes the first, and another pod has the rest. A node merges their
+ * groups and splits them again. A group is read at one instant, and every write names the version that it is based on. An
+ * agent can pause or restart between any two steps while its writers run on, and after a reboot it takes its own Leases. Any node
+ * may take an expired Lease, as it may when the holder's Node was deleted. One volume may be deleted.
  *
- * It asserts that each volume has one writer, that a member is written only by the holder of the record, and that the
- * member's own Lease names its writer, on which earlier releases and the deletion of the record rely.
+ * It asserts that the volumes of a pod always have one record, so that no failover takes only some of them, and that the
+ * writer of a volume is named both by that record and by the volume's own Lease, on which earlier releases rely.
  *
- * check: pass
- * check: fail -DMEMBER_FIRST     the member is marked before the record lists it
+ * Only runs with TIMED have a clock. In the others a Lease can be taken at any time, and writers are checked at each renewal.
+ *
+ * check: pass -DN=2 -DTIMED      two volumes form their first group
+ * check: pass -DPART=1           a volume joins a group and becomes its record
+ * check: pass -DPART=3           a volume joins a group
+ * check: pass -DPART=5
+ * check: pass -DN=4 -DPART=3     two groups, in each order of their names
+ * check: pass -DN=4 -DPART=5
+ * check: pass -DN=4 -DPART=9
+ * check: fail -DDISSOLVE         a group is dissolved in order to join another
  * check: fail -DNO_MIRROR        a pod gets a member before that member's Lease names the new holder
  * check: fail -DLATE_MIRROR      a former holder overwrites the mirror of a later term
- * check: fail -DLOUD_MIRROR      a mirror expires by its age, without a challenge
+ * check: fail -DN=2 -DTIMED -DLOUD_MIRROR    a mirror expires by its age, without a challenge
+ * check: fail -DMEMBER_FIRST     a group links to the record before the record links to it
  * check: fail -DIGNORE_RECORD    a restarted agent renews a member's own Lease
+ * check: fail -DTHAW_ALL         a renewal covers a member that links only to its former record, which can be deleted
+ * check: fail -DUNSETTLED        a merge begins while links of the last split are left
+ * check: fail -DN=4 -DPART=3 -DANY_ORDER    the mirrors are written in any order
  */
-#define NOBODY 9
-#define A 0
-#define B 1
-/* In ticks of 8 s. Requests take no time here. */
-#define STOP 1
-#define TAKE 1
-#define MAX_TERM 4
+#ifndef N
+#define N 3
+#endif
+#ifndef PART
+#define PART 1
+#endif
+#ifndef MAX_TERM
+#define MAX_TERM 2
+#endif
+#ifndef TIMED
+#define TIMED 0
+#endif
+#define NOBODY 2
+#define BIT(v) (1 << (v))
+#define ALL (BIT(N) - 1)
+#define REST (ALL - PART)
+#define HAS(set, v) (((set) & BIT(v)) != 0)
+#define FIRST(set) (HAS(set, 0) -> 0 : (HAS(set, 1) -> 1 : (HAS(set, 2) -> 2 : 3)))
+#define LAST(set) (HAS(set, 3) -> 3 : (HAS(set, 2) -> 2 : (HAS(set, 1) -> 1 : 0)))
+#define PART_OF(v) (HAS(PART, v) -> PART : REST)
 
-typedef Lease { byte holder; byte term = 1; byte mark; byte idle; bool quiet }
-Lease lease[2];
+/* The links of a Lease include its own volume here. */
+typedef Lease { byte holder; byte term; byte links; bool isExpired; bool isQuiet }
+Lease lease[4];
+byte exists = ALL;
+/* By volume, its record. It follows from the links. */
+byte record[4];
 
-mtype = { ready, reading, surveyed, forming, dissolving };
+mtype = { idle, surveyed, holding, merging, joining, splitting };
+/* A node works on one group at a time. All but `step` and `term` are sets of volumes. */
 typedef Node {
-  mtype step = ready;
-  bool current[2];    /* the version that it last read or wrote is the newest */
-  byte mark;          /* of B, and after the survey that of the group, or 0 */
-  byte term;          /* of the record, when it holds the group */
-  bool holds[2];
-  bool mirrored;
-  bool runs[2];       /* a container has the volume */
-  byte left[2]        /* until that container is frozen */
+  mtype step = idle;
+  byte group;
+  byte term;
+  byte current;       /* the version that it last read or wrote is the newest */
+  byte due;           /* the mirrors that it has yet to write */
+  byte indirect;      /* the members that do not link to the record yet */
+  byte runs;          /* a container has the volume */
+  byte thawed         /* until the next tick */
 }
 Node n[2];
-hidden byte k;
+hidden byte u, v, w;
 
-#define me n[_pid]
-#define IS_MEMBER (lease[B].mark != 0 && lease[B].mark == lease[A].mark)
-#define WRITES(i, v) (n[i].runs[v] && n[i].left[v] > 0)
-#define IS_FREE(v) (me.current[v] && lease[v].term < MAX_TERM && \
-  (lease[v].holder == NOBODY || !lease[v].quiet && lease[v].idle >= TAKE))
-#define HOLDS_GROUP (me.step == ready && me.mark != 0 && me.holds[A])
-#define HOLDS_ALONE(v) (me.step == ready && me.mark == 0 && me.holds[v])
-#define NEXT_TERM ((lease[A].term > lease[B].term -> lease[A].term : lease[B].term) + 1)
-#ifdef LATE_MIRROR
-#define IS_NOT_LATE true
+#define me n[self]
+#define ROOT FIRST(me.group)
+#define IS_CURRENT HAS(me.current, ROOT)
+#define LINKS(from, to) HAS(lease[from].links, to)
+#define IS_FREE(one) (!TIMED || lease[one].holder == NOBODY || !lease[one].isQuiet && lease[one].isExpired)
+#ifdef UNSETTLED
+#define IS_SETTLED(one) (one >= N || lease[one].holder == self && record[one] == FIRST(PART_OF(one)))
 #else
-#define IS_NOT_LATE (lease[B].term <= me.term)
+#define IS_SETTLED(one) (one >= N || lease[one].holder == self && lease[one].links == PART_OF(one) && \
+  lease[one].term == lease[record[one]].term)
+#endif
+#ifdef LATE_MIRROR
+#define MAY_REWRITE(one) LINKS(one, ROOT)
+#else
+#define MAY_REWRITE(one) ((HAS(me.current, one) || LINKS(one, ROOT)) && lease[one].term <= me.term)
 #endif
 #ifdef NO_MIRROR
 #define IS_MIRRORED true
 #else
-#define IS_MIRRORED me.mirrored
+#define IS_MIRRORED (me.due == 0)
 #endif
+#define LATEST_TERM (lease[0].term > lease[FIRST(REST)].term -> lease[0].term : lease[FIRST(REST)].term)
 
-inline write(v, newMark) {
-  lease[v].holder = _pid; lease[v].mark = newMark; lease[v].idle = 0; lease[v].quiet = false; n[1 - _pid].current[v] = false
+inline check() {
+  for (v : 0 .. N - 1) {
+    record[v] = v;
+    for (u : 0 .. N - 1) {
+      record[v] = (record[v] == v && u < v && LINKS(v, u) && LINKS(u, v) && LINKS(record[u], v) -> record[u] : record[v])
+    }
+    assert(!HAS(exists, v) || record[v] == record[FIRST(PART_OF(v) & exists)]);
+    for (u : 0 .. 1) {
+      assert(!HAS(n[u].runs & n[u].thawed & exists, v) || lease[v].holder == u && lease[record[v]].holder == u)
+    }
+  }
+  skip
 }
-inline mirror() {
-  write(B, me.mark); lease[B].term = me.term;
+inline touch(one) { lease[one].isExpired = false; lease[one].isQuiet = false; n[1 - self].current = n[1 - self].current & ~BIT(one) }
+inline write(one, set) { w = one; lease[w].links = set; lease[w].holder = self; lease[w].term = me.term; touch(w) }
+inline mirror(one, set) {
+  write(one, set); me.due = me.due & ~BIT(w); me.current = me.current & ~BIT(w); me.indirect = me.indirect & ~BIT(w);
 #ifndef LOUD_MIRROR
-  lease[B].quiet = true
+  lease[w].isQuiet = TIMED;
 #endif
+  check()
 }
-inline forget() {
-  me.step = ready; me.mark = 0; me.term = 0; me.mirrored = false;
-  me.holds[A] = false; me.holds[B] = false; me.current[A] = false; me.current[B] = false
+/* A pod gets the volumes as early as it can. */
+inline renew() {
+  write(ROOT, me.group); me.step = holding; me.thawed = me.thawed | me.group & ~me.indirect;
+  me.runs = me.runs | (IS_MIRRORED -> me.group : 0);
+  check(); me.thawed = (TIMED -> me.thawed : 0)
 }
-inline takeAlone(v) { me.runs[v] = false; write(v, 0); lease[v].term++; me.left[v] = STOP }
+inline forget() { me.step = idle; me.group = 0; me.term = 0; me.current = 0; me.due = 0; me.indirect = 0 }
+inline survey(one) {
+  forget(); me.step = surveyed; w = record[one]; me.term = lease[w].term;
+  for (v : 0 .. N - 1) { me.group = me.group | (record[v] == w -> BIT(v) : 0) }
+  for (v : 0 .. N - 1) {
+#ifndef THAW_ALL
+    me.indirect = me.indirect | (HAS(me.group, v) && !LINKS(v, w) -> BIT(v) : 0);
+#endif
+    me.due = me.due | (v != w && HAS(me.group, v) &&
+      (lease[v].links != me.group || lease[v].holder != lease[w].holder || lease[v].term != me.term) -> BIT(v) : 0)
+  }
+  me.current = me.due | BIT(w)
+}
 
-active [2] proctype node() {
+proctype node(bit self) {
 end:
   do
   /* The agent restarts, or ends its renewals to read the Leases again. */
-  :: d_step { forget(); me.step = reading; me.current[B] = true; me.mark = lease[B].mark }
-  :: d_step { me.step == reading -> me.step = surveyed; me.current[A] = true; me.mark = (me.mark == lease[A].mark -> me.mark : 0) }
-  /* The pod ends, or the machine reboots. */
-  :: d_step { me.runs[A] = false; me.runs[B] = false }
-
-  /* Taking is one write, for a group too. */
-  :: d_step { me.step == surveyed && me.mark != 0 && IS_FREE(A) ->
-       me.runs[A] = false; me.runs[B] = false; write(A, me.mark); lease[A].term++ }
-  :: d_step { me.step == surveyed && me.mark == 0 && IS_FREE(A) -> takeAlone(A) }
-  :: d_step { me.step == surveyed && me.mark == 0 && IS_FREE(B) -> takeAlone(B) }
-  /* A challenge. */
-  :: d_step { me.step == surveyed && me.mark == 0 && me.current[B] && lease[B].quiet ->
-       lease[B].quiet = false; lease[B].idle = 0; n[1 - _pid].current[B] = false }
-  /* It goes on with the Leases that name it. */
-  :: d_step { me.step == surveyed ->
+  :: d_step { (PART & exists) != 0 -> survey(FIRST(PART & exists)) }
+  :: d_step { (REST & exists) != 0 -> survey(FIRST(REST & exists)) }
 #ifdef IGNORE_RECORD
-       me.mark = (lease[A].holder == _pid -> me.mark : 0);
+  :: d_step { HAS(exists, N - 1) -> survey(N - 1); me.group = BIT(N - 1) }
 #endif
-       me.step = ready; me.term = (me.mark != 0 -> lease[A].term : 0);
-       me.holds[A] = me.current[A] && lease[A].holder == _pid;
-       me.holds[B] = me.mark == 0 && me.current[B] && lease[B].holder == _pid }
 
-  :: d_step { HOLDS_ALONE(A) && me.current[A] -> write(A, 0); me.left[A] = STOP; me.runs[A] = true }
-  :: d_step { HOLDS_ALONE(B) && me.current[B] ->
-       /* Otherwise B would keep writes that A has lost in a failover. */
-       assert(!IS_MEMBER || lease[A].holder == _pid);
-       write(B, 0); me.left[B] = STOP; me.runs[B] = true }
-  :: d_step { HOLDS_GROUP && me.current[A] -> write(A, me.mark); me.left[A] = STOP; me.left[B] = STOP }
-  :: d_step { HOLDS_GROUP && lease[B].mark == me.mark && IS_NOT_LATE -> mirror(); me.current[B] = true; me.mirrored = true }
-  :: d_step { HOLDS_GROUP && me.left[A] > 0 && IS_MIRRORED -> me.runs[A] = true; me.runs[B] = true }
+  /* A challenge. */
+  :: d_step { me.step == surveyed && IS_CURRENT && lease[ROOT].isQuiet -> touch(ROOT) }
+  /* Taking is one write. */
+  :: d_step { me.step == surveyed && IS_CURRENT && IS_FREE(ROOT) && me.term < MAX_TERM ->
+       me.runs = me.runs & ~me.group; me.term++; me.due = me.group - BIT(ROOT); renew() }
+  :: d_step { (me.step == surveyed || me.step == holding) && IS_CURRENT && lease[ROOT].holder == self -> renew() }
+  :: d_step { me.step == holding && me.due != 0 && MAY_REWRITE(FIRST(me.due)) -> mirror(FIRST(me.due), me.group) }
+#ifdef ANY_ORDER
+  :: d_step { me.step == holding && me.due != 0 && MAY_REWRITE(LAST(me.due)) -> mirror(LAST(me.due), me.group) }
+#endif
   /* Releasing and giving up are one write. */
-  :: d_step { HOLDS_GROUP && me.current[A] && !me.runs[A] && !me.runs[B] ->
-       write(A, me.mark); lease[A].holder = NOBODY; me.left[A] = 0; me.left[B] = 0; forget() }
+  :: d_step { TIMED && me.step == holding && IS_CURRENT ->
+       touch(ROOT); me.runs = me.runs & ~me.group; lease[ROOT].holder = NOBODY; me.thawed = me.thawed & ~me.group; forget() }
 
-  /* Forming: the member's write decides. */
-#ifdef MEMBER_FIRST
-  :: d_step { HOLDS_ALONE(A) && HOLDS_ALONE(B) && me.current[B] && NEXT_TERM < MAX_TERM ->
-       me.step = forming; me.term = NEXT_TERM; me.mark = me.term; mirror() }
-  :: d_step { me.step == forming && me.current[A] -> write(A, me.mark); lease[A].term = me.term; forget() }
-#else
-  :: d_step { HOLDS_ALONE(A) && HOLDS_ALONE(B) && me.current[A] && NEXT_TERM < MAX_TERM ->
-       me.step = forming; me.term = NEXT_TERM; me.mark = me.term; write(A, me.mark); lease[A].term = me.term }
-  :: d_step { me.step == forming && me.current[B] -> mirror(); forget() }
+  /* Merging: the write to the second record decides. */
+  :: d_step { exists == ALL && IS_SETTLED(0) && IS_SETTLED(1) && IS_SETTLED(2) && IS_SETTLED(3) && LATEST_TERM < MAX_TERM ->
+       forget(); me.step = merging; me.current = BIT(0) | BIT(FIRST(REST)); me.term = LATEST_TERM + 1 }
+#ifdef DISSOLVE
+  :: d_step { me.step == merging && HAS(me.current, FIRST(REST)) -> write(FIRST(REST), 0); check() }
 #endif
-  /* Dissolving: the record's write decides. Deleting the record has the same effect on B. */
-  :: d_step { HOLDS_GROUP && me.mirrored -> me.step = dissolving }
-  :: d_step { me.step == dissolving && me.current[A] -> write(A, 0); forget() }
+#ifdef MEMBER_FIRST
+  :: d_step { me.step == merging && HAS(me.current, FIRST(REST)) -> me.step = joining; mirror(FIRST(REST), REST | 1) }
+  :: d_step { me.step == joining && HAS(me.current, 0) -> write(0, ALL); forget(); check() }
+#else
+  :: d_step { me.step == merging && HAS(me.current, 0) -> me.step = joining; write(0, ALL); check() }
+  :: d_step { me.step == joining && HAS(me.current, FIRST(REST)) -> mirror(FIRST(REST), REST | 1); forget() }
+#endif
+  /* Splitting: the write to the record decides. */
+  :: d_step { me.step == holding && me.due == 0 && (me.group & PART) != 0 && (me.group & REST) != 0 ->
+       me.step = splitting; me.due = me.group - BIT(ROOT) }
+  :: d_step { me.step == splitting && me.due != 0 && MAY_REWRITE(LAST(me.due)) ->
+       mirror(LAST(me.due), me.group & PART_OF(w) | BIT(ROOT)) }
+  :: d_step { me.step == splitting && me.due == 0 && IS_CURRENT -> write(ROOT, me.group & PART_OF(w)); forget(); check() }
   od
 }
 
-active proctype time() {
+inline delete(one) {
+  exists == ALL && one < N ->
+  exists = ALL - BIT(one); lease[one].links = 0; lease[one].holder = NOBODY; lease[one].term = 0; lease[one].isQuiet = true;
+  lease[one].isExpired = false; n[0].current = n[0].current & exists; n[1].current = n[1].current & exists; check()
+}
+
+init {
+  d_step {
+    for (v : 0 .. N - 1) { lease[v].links = PART_OF(v); lease[v].isQuiet = TIMED && v != FIRST(PART_OF(v)) }
+    check()
+  }
+  atomic { run node(0); run node(1) }
 end:
   do
-  :: d_step {
-       for (k : 0 .. 1) {
-         lease[k].idle = (lease[k].idle < TAKE -> lease[k].idle + 1 : TAKE);
-         n[k].left[A] = (n[k].left[A] > 0 -> n[k].left[A] - 1 : 0);
-         n[k].left[B] = (n[k].left[B] > 0 -> n[k].left[B] - 1 : 0)
-       }
-       skip }
-  :: assert(!(WRITES(0, A) && WRITES(1, A)) && !(WRITES(0, B) && WRITES(1, B)))
-  :: assert(!IS_MEMBER || (!WRITES(0, B) || lease[A].holder == 0) && (!WRITES(1, B) || lease[A].holder == 1))
-  :: assert((!WRITES(0, B) || lease[B].holder == 0) && (!WRITES(1, B) || lease[B].holder == 1))
+  /* A tick is 8 s: writers are frozen, and Leases expire. Requests take no time here. */
+  :: d_step { TIMED -> for (v : 0 .. N - 1) { lease[v].isExpired = !lease[v].isQuiet } n[0].thawed = 0; n[1].thawed = 0 }
+  :: d_step { delete(0) }
+  :: d_step { delete(1) }
+  :: d_step { delete(2) }
+  :: d_step { delete(3) }
   od
 }

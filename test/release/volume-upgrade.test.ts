@@ -3,7 +3,7 @@
  * `scripts/release-check upgrade`, which names that release's main module in SKEIN_PREVIOUS_PROGRAM.
  */
 import assert from 'node:assert/strict';
-import { markOf } from '../../src/api/storage/lease-notes.js';
+import { linksOf } from '../../src/api/storage/lease-notes.js';
 import { isQuiet } from '../../src/node/volumes/replicated/lease-plan.js';
 import { postgres } from '../chaos/postgres.js';
 import type { Json } from '../e2e/harness/api.js';
@@ -109,7 +109,7 @@ function upgradeAndRollBack(claims: number): void {
     assert.equal(isQuiet(await lease()), false);
     await until(
       'a group has one record',
-      async () => (await leases()).filter(markOf).length === (claims === 1 ? 0 : claims),
+      async () => (await leases()).filter((one) => linksOf(one).length > 0).length === (claims === 1 ? 0 : claims),
     );
     await copied();
   });

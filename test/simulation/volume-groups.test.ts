@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
 import { COPIES, nodesOfVolume } from '../../src/api/storage/claims.js';
-import { FOLLOWERS, GIVE_UP, RECORD } from '../../src/api/storage/lease-notes.js';
+import { FOLLOWERS, GIVE_UP, LINKS, linksOf } from '../../src/api/storage/lease-notes.js';
 import { groupAt } from '../../src/node/volumes/replicated/groups.js';
 import {
   LEASE_NAMESPACE,
@@ -45,7 +45,7 @@ describe('the record of a group of volumes', function () {
   async function asEarlierRelease(): Promise<void> {
     a.killAgent();
     for (const name of world.volumeNames)
-      await annotate(name, { [RECORD]: null, [QUIET]: null, [LEAST_SNAPSHOT]: null });
+      await annotate(name, { [LINKS]: null, [QUIET]: null, [LEAST_SNAPSHOT]: null });
   }
 
   afterEach(() => assert.deepEqual(world.problems, []));
@@ -59,10 +59,10 @@ describe('the record of a group of volumes', function () {
   });
 
   for (const peers of [2, 3]) {
-    it(`is dissolved and formed again under running writers, with ${peers} peers`, async () => {
+    it(`is split and formed again under running writers, with ${peers} peers`, async () => {
       await found(peers);
       world.uses = [['data'], ['wal']];
-      await until('it is dissolved', () => members() === 'wal');
+      await until('it is split', () => members() === 'wal');
       await world.clock.run(15_000);
       world.uses = undefined;
       await until('it is formed', () => members() === 'data,wal');
@@ -70,6 +70,41 @@ describe('the record of a group of volumes', function () {
       assert.deepEqual([disturbances(), b.image.trash, b.imageOf('wal').trash], [[1, 0, 0], [], []]);
     });
   }
+
+  for (const others of [['base'], ['log'], ['base', 'log'], ['index', 'log']]) {
+    it(`stays the one record of its volumes after every write, while ${others.join(' and ')} join and leave`, async () => {
+      const parts = [['data', 'wal'], others];
+      const records = (names: readonly string[]) => new Set(names.map((one) => groupAt(one, world.ownLeaseOf).name));
+      world = Object.assign(new World(1), { parts, uses: parts });
+      world.found(3, 2, parts.flat());
+      await world.clock.run(20_000);
+      const counts = new Set<number>();
+      world.onTorn = () => parts.forEach((part) => counts.add(records(part).size));
+      world.uses = undefined;
+      await until('they are merged', () => records(parts.flat()).size === 1);
+      await world.clock.run(10_000);
+      world.uses = parts;
+      await until('they are split', () => records(parts.flat()).size === 2);
+      await world.clock.run(10_000);
+      const trash = world.machines.flatMap((one) => parts.flat().flatMap((name) => one.imageOf(name).trash));
+      assert.deepEqual([[...counts], disturbances(), trash], [[1], [1, 0, 0], []]);
+    });
+  }
+
+  it('passes to the next member when it is deleted while its holder is lost', async () => {
+    world = new World(1);
+    world.found(3, 1, ['base', 'data', 'wal']);
+    [a, b] = world.machines as [VolumeMachine, VolumeMachine];
+    await world.clock.run(20_000);
+    world.isScaledUp = false;
+    a.switchOff(false);
+    await world.api.delete(LEASES, LEASE_NAMESPACE, leaseNameOf('base'));
+    assert.equal(members(), 'data,wal');
+    await world.clock.run(10_000);
+    await world.api.delete(NODES, '', 'a');
+    b.acquire('wal');
+    await until('b has both', () => [...(b.agent?.leases.holding().keys() ?? [])].join() === 'data,wal');
+  });
 
   for (const [kept, left] of [
     ['data', 'wal'],
@@ -146,6 +181,26 @@ describe('the record of a group of volumes', function () {
     assert.equal(world.tally.get('start'), 1);
     await world.api.delete(NODES, '', 'a');
     await until('the pod runs on b', () => world.writer === b && members() === 'data,wal');
+  });
+
+  it('keeps the claims of 0.3.0 together when both its first formation and the failover are interrupted', async () => {
+    await found();
+    await asEarlierRelease();
+    a.startAgent();
+    await until('the record links to the member', () => linksOf(world.lease).length > 0);
+    a.switchOff(false);
+    world.isScaledUp = false;
+    await world.clock.run(10_000);
+    await world.api.delete(NODES, '', 'a');
+    b.acquire('data');
+    await until('b has taken one', () => world.lease?.spec?.holderIdentity === 'b');
+    b.switchOff(false);
+    bootWith(a, a.image);
+    await world.clock.run(40_000);
+    assert.deepEqual([members(), a.agent?.leases.holding().size], ['wal', 0]);
+    bootWith(b, b.image);
+    world.isScaledUp = true;
+    await until('the pod runs', () => world.writer !== undefined && members() === 'data,wal');
   });
 
   it('completes a failover that a node of 0.3.0 has begun, although the former writer returns first', async () => {

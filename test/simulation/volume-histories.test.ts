@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { historyCount } from '../support/history-count.js';
-import { runVolumeHistory } from './volume-history.js';
+import { runRegroupingHistory, runVolumeHistory } from './volume-history.js';
 
 const { SEED, FIRST = '1' } = process.env;
 const [first, count] = SEED ? [Number(SEED), 1] : [Number(FIRST), historyCount(200)];
@@ -24,7 +24,7 @@ const OUTCOMES = [
 ];
 /** Old disks in the move or failover of a group, pools that hang or recover, rounds that outlast their Leases, and a copy that moves away. */
 const RARE = [
-  216, 230, 247, 327, 419, 681, 1921, 1993, 2287, 2694, 3037, 3358, 3965, 4328, 4622, 5008, 5219, 5476, 6828, 10287,
+  216, 230, 247, 327, 419, 681, 1921, 1993, 2047, 2287, 2694, 3037, 3358, 3965, 4328, 4622, 5008, 5219, 5476, 6828, 10287,
   12706, 13413, 13433, 15650, 17432, 19004, 19046, 19376, 21704, 23417, 23960, 32814, 32944,
 ];
 
@@ -40,6 +40,12 @@ describe('a replicated volume under faults', () => {
     }
     assert.deepEqual(problems, []);
     if (count >= 100) for (const outcome of OUTCOMES) assert.ok(seen.has(outcome), `no history had ${outcome}`);
+  });
+
+  it('keeps the volumes of each pod at one instant while their groups merge and split', async function () {
+    this.timeout(60_000 + count * 1_000);
+    for (let seed = first; seed < first + count / 20; seed++)
+      assert.deepEqual((await runRegroupingHistory(seed, SEED !== undefined)).problems, [], `SEED=${seed}`);
   });
 
   it('survives the rare histories that once failed', async function () {

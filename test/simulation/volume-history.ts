@@ -2,8 +2,9 @@
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
 import { nodesOfVolume } from '../../src/api/storage/claims.js';
 import { lastHolderOf } from '../../src/api/storage/current-copies.js';
-import { isUnfenced, LEASE_NAMESPACE, leaseNameOf } from '../../src/node/volumes/replicated/lease-plan.js';
-import { GIVE_UP } from '../../src/api/storage/lease-notes.js';
+import { groupAt, leaseIn } from '../../src/node/volumes/replicated/groups.js';
+import { isUnfenced, LEASE_NAMESPACE, leaseNameOf, LINEAGE } from '../../src/node/volumes/replicated/lease-plan.js';
+import { GIVE_UP, LINKS } from '../../src/api/storage/lease-notes.js';
 import { DiskImage } from '../simulator/sim-snapshot-disk.js';
 import { SIM_VOLUME, VolumeMachine } from '../simulator/sim-volume-machine.js';
 import { World } from './volume-world.js';
@@ -82,8 +83,8 @@ class History {
     'torn move': (machine) => {
       const { world } = this;
       const any = (...kinds: string[]) => this.faults[kinds[world.random.int(kinds.length)] ?? ''];
-      any('partition', 'power cut', 'drain', 'regroup')?.(machine);
-      let spared = world.random.int(3);
+      (world.parts ? any('regroup') : any('partition', 'power cut', 'drain', 'regroup'))?.(machine);
+      let spared = world.random.int(world.parts ? 7 : 3);
       world.onTorn = (author) => {
         if (spared-- > 1) return;
         world.onTorn = undefined;
@@ -93,10 +94,18 @@ class History {
         if (author !== machine) machine.isCutOff = false;
       };
     },
-    // The group is dissolved and formed again, as when a further volume joins it.
-    regroup: ({ agent }) => {
-      const { volumeNames } = this.world;
-      if (volumeNames.length > 1) agent?.leases.regroup(volumeNames).catch(() => this.world.note('not regrouped'));
+    // A pod that joins two sets of volumes comes or goes. A single set loses its record, as it does under 0.3.0.
+    regroup: (machine) => {
+      const { world } = this;
+      if (world.parts) return void (world.uses = world.uses ? undefined : world.parts);
+      if (world.volumeNames.length < 2 || !machine.agent?.leases.isRenewed(SIM_VOLUME) || !machine.canWrite) return;
+      machine.killAgent();
+      const views = world.volumeNames.map((name) => [name, leaseIn(groupAt(name, world.ownLeaseOf), name)] as const);
+      for (const [name, lease] of views) {
+        const metadata = { annotations: { [LINKS]: null, [LINEAGE]: lease?.metadata.annotations?.[LINEAGE] } };
+        void world.api.patch(LEASES, LEASE_NAMESPACE, leaseNameOf(name), 'merge', { metadata });
+      }
+      machine.startAgent();
     },
     'hung pool': (machine) => {
       machine.isHung = true;
@@ -148,18 +157,21 @@ class History {
     const { world } = this;
     const { random, clock } = world;
     // The order of the names and the order of mounting both matter.
-    const volumes = [
+    const volumes = world.parts?.flat() ?? [
       [SIM_VOLUME, 'wal'],
       ['wal', SIM_VOLUME],
       [SIM_VOLUME, 'base'],
     ][random.int(8)];
     const failover = random.int(12) === 0 ? 'manual' : 'automatic';
-    world.found([2, 3, 3, 3, 4][random.int(5)] ?? 3, random.int(4) === 0 ? 2 : 1, volumes, failover);
+    const [peers, copies] = [[2, 3, 3, 3, 4][random.int(5)] ?? 3, random.int(4) === 0 ? 2 : 1];
+    // One container stands for all pods, so separate groups need their copies on the same machines.
+    world.found(peers, world.parts ? 3 : copies, volumes, failover);
     // Each history favours a few kinds, so that rare combinations of them occur.
     const kinds = Object.keys(this.faults);
     const favoured = Array.from({ length: 4 }, () => kinds[random.int(kinds.length)] ?? '');
     if (world.peers.length === 2) favoured[0] = 'join';
     if (volumes) favoured[1] = 'torn move';
+    if (world.parts) favoured.push('regroup', 'torn move', 'delete node');
     if (random.int(3) === 0) favoured.push('rest');
     await clock.run(random.int(15_000));
     for (let step = 0; step < 7 && world.problems.length === 0; step++) {
@@ -299,8 +311,18 @@ class History {
   }
 }
 
-export async function runVolumeHistory(seed: number, isTraced = false): Promise<World> {
+export const runVolumeHistory = (seed: number, isTraced = false): Promise<World> => run(new World(seed, isTraced));
+
+/** Two sets of volumes, whose groups merge and split. The names decide which Leases are the records. */
+export function runRegroupingHistory(seed: number, isTraced = false): Promise<World> {
   const world = new World(seed, isTraced);
+  const others = [['base'], ['log'], ['base', 'cache'], ['base', 'log'], ['index', 'log']];
+  world.parts = [[SIM_VOLUME, 'wal'], others[world.random.int(others.length)] ?? []];
+  world.uses = world.random.int(2) === 0 ? world.parts : undefined;
+  return run(world);
+}
+
+async function run(world: World): Promise<World> {
   await new History(world).run();
   for (const machine of world.machines) machine.switchOff(true);
   const trashed = world.machines.reduce((sum, { image }) => sum + image.trash.length, 0);

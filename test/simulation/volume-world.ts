@@ -8,7 +8,7 @@ import { isReady } from '../../src/api/readiness.js';
 import { commonCopies, COPIES, SKEIN_DRIVER } from '../../src/api/storage/claims.js';
 import { copyStateOf, lastHolderOf } from '../../src/api/storage/current-copies.js';
 import { reportsOf } from '../../src/api/storage/holder-reports.js';
-import { markOf, recordNameOf } from '../../src/api/storage/lease-notes.js';
+import { linksOf, recordNameOf } from '../../src/api/storage/lease-notes.js';
 import type { Lease } from '../../src/api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../src/api/types/core-v1.js';
 import { rfc3339 } from '../../src/base/clock.js';
@@ -61,6 +61,8 @@ export class World implements VolumeWorld {
   /** Called after a write that leaves the pod's volumes with different holders, terms or groups in their Leases. */
   onTorn: ((author: VolumeMachine) => void) | undefined;
   uses: (readonly string[])[] | undefined;
+  /** The sets of volumes that {@link uses} never separates. All volumes are one, unless given. */
+  parts: (readonly string[])[] | undefined;
   isManual = false;
   /** The pod's affinity excludes this node. */
   shunned: string | undefined;
@@ -327,7 +329,7 @@ export class World implements VolumeWorld {
     if (lastHolderOf(lease) !== machine.name) return;
     const owners = this.api
       .all(LEASES)
-      .map((one) => [one.spec?.holderIdentity, one.spec?.leaseTransitions, markOf(one)].join());
+      .map((one) => [one.spec?.holderIdentity, one.spec?.leaseTransitions, linksOf(one).length].join());
     if (this.onTorn && new Set(owners).size > 1) this.clock.timer(0, () => this.onTorn?.(machine));
     for (const name of this.volumeNames)
       if (recordNameOf(name, this.ownLeaseOf) === volumeOfLease(lease.metadata.name ?? ''))
@@ -395,9 +397,11 @@ export class World implements VolumeWorld {
     this.lastStarted = machine;
     this.note('start', `${label} with ${content.label}`);
     this.hasBeenSteady = false;
-    const instants = new Set(this.volumeNames.map((one) => instantOf(machine.imageOf(one).volume)));
-    if (instants.size > 1)
-      this.fail(`${label} started with volumes of different instants: ${[...instants].join(' and ')}`);
+    for (const part of this.parts ?? [this.volumeNames]) {
+      const instants = new Set(part.map((one) => instantOf(machine.imageOf(one).volume)));
+      if (instants.size > 1)
+        this.fail(`${label} started with volumes of different instants: ${[...instants].join(' and ')}`);
+    }
     this.checkWriters();
     for (const { content: due, why, onlyOn } of this.promises) {
       if (!includes(content, due) && !this.isForced && onlyOn !== name)

@@ -51,13 +51,14 @@ export class DiskImage {
   receipts = new Map<string, Receipt>();
   /** An old block has rotted. The volume and all snapshots share it, and no difference contains it. */
   isRotten = false;
-  /** The pod's second volume. */
-  second: DiskImage | undefined;
+  /** The further volumes on this disk. */
+  others = new Map<string, DiskImage>();
 
   copy(): DiskImage {
     const { volume, snapshots, lineage, trash, receipts } = this;
     const parts = { volume, snapshots: new Map(snapshots), lineage, trash: [...trash], receipts: new Map(receipts) };
-    return Object.assign(new DiskImage(), parts, { isRotten: this.isRotten, second: this.second?.copy() });
+    const others = new Map([...this.others].map(([name, image]) => [name, image.copy()]));
+    return Object.assign(new DiskImage(), parts, { isRotten: this.isRotten, others });
   }
 
   /** Whether the volume or a snapshot has these writes. */

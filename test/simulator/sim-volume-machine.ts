@@ -32,7 +32,7 @@ export interface VolumeWorld {
   readonly api: MemoryClient;
   /** The pod writes nothing. */
   readonly isIdle: boolean;
-  /** The pod's volumes in the order of mounting: {@link SIM_VOLUME}, and perhaps a second. */
+  /** The pod's volumes in the order of mounting: {@link SIM_VOLUME}, and perhaps others. */
   readonly volumeNames: readonly string[];
   /** The volumes of each pod, as the agent sees them. One pod has all, unless given. */
   readonly uses: readonly (readonly string[])[] | undefined;
@@ -120,7 +120,9 @@ export class VolumeMachine {
   }
 
   imageOf(volume: string): DiskImage {
-    return volume === SIM_VOLUME ? this.image : (this.image.second ??= new DiskImage());
+    const { others } = this.image;
+    if (volume !== SIM_VOLUME && !others.has(volume)) others.set(volume, new DiskImage());
+    return others.get(volume) ?? this.image;
   }
 
   get isPaused(): boolean {

@@ -3,13 +3,13 @@ import { rfc3339 } from '../../base/rfc3339.js';
 import type { DeepReadonly } from '../object.js';
 import type { Lease } from '../types/coordination-v1.js';
 
-/** The other volumes of the volume's group. */
+/** The other volumes that belong with this one, whether they have a common record or not. */
 export const GROUP = 'volumes.skein.dev/group';
 /**
- * `<renewTime> <volume> <term>`: the Lease of that volume is the record of the group, which was formed in that term.
+ * `<renewTime> <volumes>`: the other volumes with which this one agrees to share an owner (see {@link recordNameOf}).
  * Earlier releases keep annotations as they are, so it counts only beside that `renewTime`.
  */
-export const RECORD = 'volumes.skein.dev/record';
+export const LINKS = 'volumes.skein.dev/links';
 /** The holder took this volume in a failover while its group had no record, and these others must follow it. */
 export const FOLLOWERS = 'volumes.skein.dev/followers';
 /** `NODE=TIME` for each copy: it has all that was written before then. */
@@ -39,25 +39,44 @@ const listOf = (lease: Noted, note: string): string[] =>
 export const groupOf = (lease: Noted): string[] => listOf(lease, GROUP);
 export const followersOf = (lease: Noted): string[] => listOf(lease, FOLLOWERS);
 
-/** `<volume> <term>` of {@link RECORD}, which is the same in all Leases of a group. */
-export function markOf(lease: Noted): string | undefined {
-  const [time = '', volume, term] = lease?.metadata.annotations?.[RECORD]?.split(' ', 3) ?? [];
-  const renewTime = lease?.spec?.renewTime ?? '';
-  return term && (time === renewTime || Date.parse(time) === Date.parse(renewTime)) ? `${volume} ${term}` : undefined;
+/** Resolving a group asks each of its Leases many times. */
+const parsedLinks = new WeakMap<object, readonly string[]>();
+
+/** The volumes in {@link LINKS}, sorted. */
+export function linksOf(lease: Noted): readonly string[] {
+  const note = lease?.metadata.annotations?.[LINKS];
+  if (!lease || !note) return [];
+  const known = parsedLinks.get(lease);
+  if (known) return known;
+  const [time = '', volumes = ''] = note.split(' ', 2);
+  const isValid = Date.parse(time) === Date.parse(lease.spec?.renewTime ?? '');
+  const links = isValid ? [...new Set(volumes.split(',', MAX_GROUP))].filter((one) => one !== '').sort() : [];
+  parsedLinks.set(lease, links);
+  return links;
 }
 
-export const markedVolumeOf = (lease: Noted): string | undefined => markOf(lease)?.split(' ')[0];
-
-/** Both Leases must agree, so that nobody gains a say over a volume by naming it. */
-export const isMemberOf = (volume: string, own: Noted, record: Noted): boolean =>
-  markOf(own) !== undefined && markOf(own) === markOf(record) && groupOf(record).includes(volume);
-
-/** The volume whose Lease says who owns this one: the first of its group, or itself. */
+/**
+ * The volume whose Lease says who owns this one. A volume shares the record of the first volume before it by name to
+ * which it links, provided that this volume and its record link back. Otherwise its own Lease is a record.
+ *
+ * So nobody gains a say over a volume by naming it, a record takes its members along when it joins another, and volumes
+ * that link to each other stay a group when their record drops them or is deleted.
+ */
 export function recordNameOf(volume: string, leaseOf: (volume: string) => Noted): string {
-  const first = markedVolumeOf(leaseOf(volume));
-  return first !== undefined && first !== volume && isMemberOf(volume, leaseOf(volume), leaseOf(first))
-    ? first
-    : volume;
+  if (linksOf(leaseOf(volume)).every((one) => one > volume)) return volume;
+  const records = new Map<string, string>();
+  const resolve = (name: string): string => {
+    const known = records.get(name);
+    // Only forged links lead through more Leases.
+    if (known !== undefined || records.size > 2 * MAX_GROUP) return known ?? name;
+    records.set(name, name);
+    const linksBack = (one: string) => linksOf(leaseOf(one)).includes(name);
+    const first = linksOf(leaseOf(name)).find((one) => one < name && linksBack(one) && linksBack(resolve(one)));
+    const record = first === undefined ? name : resolve(first);
+    records.set(name, record);
+    return record;
+  };
+  return resolve(volume);
 }
 
 /** By node, in milliseconds by the writer's clock. */

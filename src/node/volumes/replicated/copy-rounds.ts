@@ -1,7 +1,7 @@
 /**
  * One round of copies for a group that this node holds: snapshots of one instant and one number, recorded in its Lease,
  * sent, and noted on the PersistentVolumes. Where nothing was written since the last round, that one is as good as new.
- * Afterwards the group is released if no pod uses it, or dissolved if no pod joins its members any more.
+ * Afterwards the group is released if no pod uses it, or split if pods no longer join all its members.
  */
 import type { Clock } from '../../../base/clock.js';
 import type { Stored } from '../../../api/object.js';
@@ -23,7 +23,7 @@ export interface CopyRoundsDeps {
   readonly nodes: Lister<Node>;
   readonly leases: Pick<
     WriteLeases,
-    'holding' | 'release' | 'isRenewed' | 'record' | 'raiseTerm' | 'regroup' | 'tryAcquire'
+    'holding' | 'release' | 'isRenewed' | 'record' | 'raiseTerm' | 'split' | 'tryAcquire'
   >;
   readonly snapshots: () => Promise<SnapshotStore>;
   readonly isHere: (volume: string) => Promise<boolean>;
@@ -62,8 +62,8 @@ export interface Round {
   /** Those that no pod uses, and what `WriteLeases.grants` was before that was found. */
   readonly leaving: readonly Progress[];
   readonly grants: number;
-  /** Whether some members are in use, but no pods join them all. */
-  readonly isSplit: () => Promise<boolean>;
+  /** The groups that the members are to form after this round. */
+  readonly split: readonly (readonly string[])[];
   /** Whether a pod has got a further volume beside the members meanwhile. */
   readonly hasGrown: () => Promise<boolean>;
   readonly beforeRelease: () => void;
@@ -112,7 +112,7 @@ export class CopyRounds {
     }
     // Without a majority nothing could be sent or released, and a snapshot after the final one would look diverged.
     if (!members.every(({ volume }) => leases.isRenewed(volume))) return;
-    const isSplitting = members.length > 1 && (await round.isSplit());
+    const isSplitting = round.split.length > 1;
     if (!isLast && !isSplitting && (await this.renewQuiet(members, plan, began))) return;
     for (const one of members) one.quiet = undefined;
     const parts = await this.take(round);
@@ -153,7 +153,7 @@ export class CopyRounds {
     if (leaving.length === members.length) {
       round.beforeRelease();
       await leases.release(first.volume, first.number, round.grants, volumes);
-    } else if (isSplitting && (await round.isSplit())) await leases.regroup(volumes, true);
+    } else if (isSplitting) await leases.split(round.split, round.grants);
   }
 
   /**

@@ -1,6 +1,6 @@
 /**
- * Forms and dissolves groups, and keeps the members' Leases in step with the record (ADR 74). An agent
- * can die between any two of them: each volume is then either a member or on its own, and has the same holder.
+ * Merges and splits groups, and keeps the members' Leases in step with the record (ADR 74). An agent can die between
+ * any two writes: volumes that stay together never stop linking to each other, so they always have one record.
  *
  * A mirror is quiet and names a snapshot that no machine has. So a volume that has left its group is taken only after a
  * challenge, and only from a copy that was made since.
@@ -11,14 +11,13 @@ import {
   GIVE_UP,
   GROUP,
   groupOf,
-  isMemberOf,
   LEFT_BEHIND,
-  markOf,
+  linksOf,
   UNCHANGED,
 } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import { VolumeError } from '../volume-error.js';
-import { viewOf, type Group } from './groups.js';
+import { leaseIn, siblingsOf, type Group } from './groups.js';
 import {
   beyond,
   isUnfenced,
@@ -48,92 +47,126 @@ export const lineageFrom = (disk: Disk | undefined, term: number, id: string): L
 const ownershipOf = (lease: Lease | undefined) =>
   [stateOf(lease), lastHolderOf(lease), termOf(lease), groupOf(lease).length > 0].join();
 
-/** The members whose Leases say something else than the record about who owns them. */
-export const unmirrored = ({ volumes, leases, lease }: Group): string[] =>
-  volumes.slice(1).filter((volume) => ownershipOf(leases.get(volume)) !== ownershipOf(lease));
+const linksAll = (lease: Lease | undefined, volume: string, { volumes }: Group) =>
+  linksOf(lease).join() === othersIn(volumes, volume);
+
+/** The members whose Leases say something else than the record about who owns them, or who belongs to the group. */
+export const unmirrored = (group: Group): string[] =>
+  group.volumes.slice(1).filter((volume) => {
+    const own = group.leases.get(volume);
+    return ownershipOf(own) !== ownershipOf(group.lease) || !linksAll(own, volume, group);
+  });
+
+/** Whether no link is left from an earlier change, which the next one could bring back into force. */
+export const isSettled = (group: Group): boolean =>
+  linksAll(group.lease, group.name, group) && unmirrored(group).length === 0;
+
+const withSiblings = (group: Group) => [...group.volumes, ...siblingsOf(group)];
+
+/** What a mirror says apart from its record. The lists may include its own volume. */
+interface Mirror {
+  readonly links: readonly string[];
+  readonly group: readonly string[];
+  readonly lineage: Lineage;
+}
 
 export class GroupWriter {
   constructor(private readonly writer: LeaseWriter) {}
 
-  /** The record lists the members first, and each then joins by a write to its own Lease. */
-  async form(
-    singles: readonly Group[],
+  /**
+   * The first record links to all volumes in a new term. Each other group then joins whole, by one write to its record.
+   * @param groups sorted by name.
+   */
+  async merge(
+    groups: readonly Group[],
     disks: ReadonlyMap<string, Disk>,
     { id, ...terms }: { term: number; id: string; least: SnapshotNumber; isUnfenced: boolean },
   ): Promise<void> {
-    const [first, ...rest] = singles;
+    const [first, ...rest] = groups;
     if (!first) return;
-    const volumes = singles.map(({ name }) => name);
+    const group = [...new Set(groups.flatMap(withSiblings))].sort();
+    const lineageAt = (volume: string) => lineageFrom(disks.get(volume), terms.term, id);
     const record = await this.writer.hold(first.name, first.lease, {
       ...terms,
-      lineage: lineageFrom(disks.get(first.name), terms.term, id),
-      mark: `${first.name} ${terms.term}`,
-      notes: { [GROUP]: othersIn(volumes, first.name), [FOLLOWERS]: '' },
+      lineage: lineageAt(first.name),
+      links: othersIn(groups.flatMap(({ volumes }) => volumes).sort(), first.name),
+      notes: { [GROUP]: othersIn(group, first.name), [FOLLOWERS]: '' },
     });
     if (!record) return;
-    await allEnded(rest.map(({ name, lease }) => this.hold(name, lease, record, volumes, disks.get(name))));
+    for (const { name, lease, volumes } of rest)
+      await this.hold(name, lease, record, { links: [first.name, ...volumes], group, lineage: lineageAt(name) });
   }
 
   /**
-   * The mirrors get the newest head, and one write to the record then ends the group. Unless it is final, the Leases
-   * go on naming each other, so that they are copied together and grouped again even after a crash.
+   * The reverse of a merge. The mirrors get the newest head, and link only to their part and to the record. One write to
+   * the record then makes a group of each part.
    */
-  async dissolve(group: Group, staysUnfenced: boolean, isFinal: boolean): Promise<void> {
+  async split(group: Group, partOf: (volume: string) => readonly string[], staysUnfenced: boolean): Promise<void> {
     const { name, lease, volumes } = group;
     if (!lease) return;
-    const siblings = isFinal ? [] : volumes;
-    await allEnded(
-      volumes.slice(1).map((one) => this.rewrite(group, one, (own) => this.hold(one, own, lease, siblings))),
-    );
-    const terms = {
+    const after = (volume: string) => ({
+      links: volumes.filter((one) => one === name || partOf(volume).includes(one)),
+      group: [...partOf(volume), ...siblingsOf(group)],
+      lineage: lineageOf(leaseIn(group, volume)),
+    });
+    for (const one of volumes.slice(1).reverse())
+      await this.rewrite(group, one, (own) => this.hold(one, own, lease, after(one)));
+    await this.writer.hold(name, lease, {
       term: termOf(lease),
       lineage: lineageOf(lease),
       least: beyond(termOf(lease)),
       isUnfenced: staysUnfenced,
-    };
-    await this.writer.hold(name, lease, { ...terms, notes: { [GROUP]: othersIn(siblings, name) } });
+      links: othersIn(after(name).links, name),
+      notes: { [GROUP]: othersIn(after(name).group, name) },
+    });
   }
 
-  /** Resolves with the group once all its Leases agree. A held record of a new term needs the disks. */
+  /**
+   * Resolves with the group once all its Leases agree. A held record of a new term needs the disks. The mirrors are
+   * written in order, because the first becomes the record if that is deleted.
+   */
   async mirror(group: Group, disks?: ReadonlyMap<string, Disk>): Promise<Group> {
     const { lease: record, volumes } = group;
     if (!record) return group;
-    const leases = new Map(group.leases);
-    const write = async (volume: string) => {
-      const written = await this.rewrite(group, volume, (own) =>
-        record.spec?.holderIdentity
-          ? this.hold(volume, own, record, volumes, disks?.get(volume))
-          : this.writer.release(volume, releasedMirror(own, viewOf(record, own), othersIn(volumes, volume))),
-      );
-      leases.set(volume, written);
-    };
-    await allEnded(unmirrored(group).map(write));
+    const [leases, term, id] = [new Map(group.leases), termOf(record), lineageOf(record).at(-1)?.id ?? ''];
+    for (const volume of unmirrored(group)) {
+      const write = (own: Lease) => {
+        const [view = record, disk] = [leaseIn({ ...group, leases: leases.set(volume, own) }, volume), disks?.get(volume)];
+        if (!record.spec?.holderIdentity)
+          return this.writer.release(volume, releasedMirror(own, view, othersIn(volumes, volume)));
+        const lineage = disk && termOf(own) < term ? lineageFrom(disk, term, id) : lineageOf(view);
+        return this.hold(volume, own, record, { links: volumes, group: withSiblings(group), lineage });
+      };
+      leases.set(volume, await this.rewrite(group, volume, write));
+    }
     return { ...group, leases };
   }
 
   private async rewrite(group: Group, volume: string, write: (own: Lease) => Promise<Lease | undefined>) {
+    const known = group.leases.get(volume);
+    const isMember = (own: Lease) =>
+      linksOf(own).includes(group.name) || (linksOf(own).length > 0 && own.spec?.renewTime === known?.spec?.renewTime);
     for (let tries = 0; tries < TRIES; tries++) {
-      const own = tries === 0 ? group.leases.get(volume) : await this.writer.read(volume);
-      if (!own || !isMemberOf(volume, own, group.lease) || termOf(own) > termOf(group.lease)) break;
+      const own = tries === 0 ? known : await this.writer.read(volume);
+      if (!own || !isMember(own) || termOf(own) > termOf(group.lease)) break;
       const written = await write(own);
       if (written) return written;
     }
     throw new VolumeError(`the write lease of volume ${volume} was changed meanwhile`);
   }
 
-  private hold(volume: string, own: Lease | undefined, record: Lease, volumes: readonly string[], disk?: Disk) {
+  private hold(volume: string, own: Lease | undefined, record: Lease, { links, group, lineage }: Mirror) {
     const term = termOf(record);
-    const id = lineageOf(record).at(-1)?.id ?? '';
     const cleared = { [COPIED_AT]: '', [UNCHANGED]: '', [FOLLOWERS]: '', [GIVE_UP]: '' };
     const left = record.metadata.annotations?.[LEFT_BEHIND] ?? '';
     return this.writer.hold(volume, own, {
       term,
-      lineage: disk && termOf(own) < term ? lineageFrom(disk, term, id) : lineageOf(viewOf(record, own)),
+      lineage,
       least: beyond(term),
       isQuiet: true,
       isUnfenced: isUnfenced(record),
-      mark: markOf(record),
-      notes: { ...cleared, [GROUP]: othersIn(volumes, volume), [LEFT_BEHIND]: left },
+      links: othersIn(links, volume),
+      notes: { ...cleared, [GROUP]: othersIn(group, volume), [LEFT_BEHIND]: left },
     });
   }
 }

@@ -4,7 +4,7 @@
  *
  * A machine's newest snapshots of a group are always of one instant, because they begin to count together.
  */
-import { followersOf, groupOf, markOf, MAX_GROUP, recordNameOf } from '../../../api/storage/lease-notes.js';
+import { followersOf, groupOf, linksOf, MAX_GROUP, recordNameOf } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import {
   isMissing,
@@ -61,24 +61,19 @@ export interface Group {
 export function groupAt(volume: string, leaseOf: LeaseOf): Group {
   const name = recordNameOf(volume, leaseOf);
   const lease = leaseOf(name);
-  const leases = new Map(groupOf(lease).flatMap((one) => (one === name ? [] : [[one, leaseOf(one)] as const])));
-  return {
-    name,
-    lease,
-    leases,
-    volumes: [name, ...[...leases.keys()].filter((one) => recordNameOf(one, leaseOf) === name)],
-  };
+  const others = [...linksOf(lease), ...groupOf(lease)].filter((one) => one !== name);
+  const members = linksOf(lease).filter((one) => one !== name && recordNameOf(one, leaseOf) === name);
+  return { name, lease, leases: new Map(others.map((one) => [one, leaseOf(one)])), volumes: [name, ...members] };
 }
 
 export const isSameGroup = (one: Group | undefined, other: Group): boolean =>
   one?.volumes.join() === other.volumes.join();
 
 /** False if its Leases name others that do not agree, or that a cache has yet to see. */
-export const isComplete = ({ lease, leases, volumes }: Group): boolean =>
-  volumes.length === leases.size + 1 && (volumes.length > 1 || markOf(lease) === undefined);
+export const isComplete = ({ leases, volumes }: Group): boolean => volumes.length === leases.size + 1;
 
-/** The record as it applies to a member, whose own Lease has its lineage up to the current term. */
-export function viewOf(record: Lease, own: Lease | undefined): Lease {
+/** A member's own Lease has its lineage up to the term in which it was last written, and the record has the rest. */
+function viewOf(record: Lease, own: Lease | undefined): Lease {
   const common = own ? lineageOf(record).filter(({ term }) => term >= termOf(own)) : [];
   if (common.length === 0) return record;
   const lineage = lineageText([...lineageOf(own).slice(0, -1), ...common].slice(-MAX_TERMS));
@@ -88,10 +83,19 @@ export function viewOf(record: Lease, own: Lease | undefined): Lease {
   };
 }
 
-export const leaseIn = ({ lease, leases }: Group, volume: string): Lease | undefined =>
-  lease && viewOf(lease, leases.get(volume));
+/** The record as it applies to a member. One that has just come along with its former record has that one's lineage. */
+export function leaseIn(group: Group, volume: string): Lease | undefined {
+  const own = group.leases.get(volume);
+  const first = linksOf(own).find((one) => one < volume && group.volumes.includes(one));
+  const record = first === undefined ? group.lease : leaseIn(group, first);
+  return record && viewOf(record, own);
+}
 
-/** The volumes that belong with this one but have no record in common: 0.3.0 grouped them, or their group grows. */
+/** The members that link only to their former record. They leave the group if that is deleted, without any write. */
+export const indirectIn = ({ name, leases, volumes }: Group): string[] =>
+  volumes.slice(1).filter((one) => !linksOf(leases.get(one)).includes(name));
+
+/** The volumes that belong with this one but have no record in common, because 0.3.0 grouped them. */
 export const siblingsOf = ({ name, leases, volumes }: Group): string[] =>
   [...leases].flatMap(([one, lease]) => (!volumes.includes(one) && groupOf(lease).includes(name) ? one : []));
 
@@ -103,6 +107,12 @@ export const takenSibling = (group: Group): Lease | undefined =>
     .map((one) => group.leases.get(one))
     .filter((one) => stateOf(one) !== 'given-up')
     .find((one) => followersOf(one).includes(group.name) && lastHolderOf(one) !== lastHolderOf(group.lease));
+
+/** Whether this group was taken in a failover that a sibling has yet to follow. */
+export const awaitsFollower = (group: Group): boolean =>
+  siblingsOf(group).some(
+    (one) => followersOf(group.lease).includes(one) && lastHolderOf(group.leases.get(one)) !== lastHolderOf(group.lease),
+  );
 
 /** What this machine has of a member, and the record as it applies to that. */
 export interface Survey {

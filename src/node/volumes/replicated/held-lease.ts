@@ -4,11 +4,11 @@
  */
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import { markOf, type LeaseNotes } from '../../../api/storage/lease-notes.js';
+import type { LeaseNotes } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
-import { allEnded, lineageFrom, unmirrored, type GroupWriter } from './group-writer.js';
-import { isSameGroup, leaseIn, type Group } from './groups.js';
+import { allEnded, lineageFrom, othersIn, unmirrored, type GroupWriter } from './group-writer.js';
+import { indirectIn, isSameGroup, leaseIn, type Group } from './groups.js';
 import {
   abandonedAt,
   changeOf,
@@ -324,13 +324,10 @@ export class HeldLease {
     const disks = await this.disks();
     const isOld = ([volume, disk]: [string, OnDisk]) =>
       !disk.isReclaimed && isRolledBack(leaseIn(this.group, volume) ?? this.lease, disk);
-    const mirror = async () => {
-      if (!this.isOver) this.group = await this.deps.groups.mirror(this.group, disks);
-    };
     // The lineage of a term that this agent has begun came from these disks, and the mirrors have yet to get it.
     if (!this.found && !this.deps.isTaken && [...disks].some(isOld))
       return this.inTurn(() => this.drop('its data is older than what this machine had before'));
-    if (unmirrored(this.group).length > 0) await this.inTurn(mirror);
+    if (unmirrored(this.group).length > 0) await this.inTurn(() => this.mirror(disks));
     if (!this.found) {
       const { snapshots = [], lineage = [], isCsi = false } = disks.get(this.group.name) ?? {};
       const newest = newestOf(snapshots);
@@ -342,6 +339,16 @@ export class HeldLease {
       this.apply('checked');
     }
     if (this.isRenewed) this.saveLineages();
+  }
+
+  private async mirror(disks: ReadonlyMap<string, OnDisk>): Promise<void> {
+    const { groups, isTaken, onRenewed } = this.deps;
+    // A node that read the record before a group joined could still take it without that group. A write ends that.
+    while (!this.isOver && !isTaken && this.writtenMs === undefined) await this.renew();
+    if (this.isOver) return;
+    const mirrored = await groups.mirror(this.group, disks);
+    for (const volume of indirectIn(this.group)) if (this.isValid) await onRenewed(volume, this.leftMs);
+    this.group = mirrored;
   }
 
   /** False when the API did not answer. */
@@ -369,7 +376,7 @@ export class HeldLease {
       notes: this.notes,
       isUnfenced,
       isQuiet: this.found?.isCsi === false && !isAnswering && this.group.volumes.every((one) => mayBeQuiet?.(one)),
-      mark: this.group.volumes.length > 1 ? markOf(this.lease) : undefined,
+      links: othersIn(this.group.volumes, this.group.name),
     };
   }
 
@@ -441,8 +448,10 @@ export class HeldLease {
   private async renewed(askedMs: number): Promise<void> {
     const { clock, onRenewed } = this.deps;
     const leftMs = this.isUnfenced ? Infinity : VOLUME_FENCE_MS - (clock.monotonicMs() - askedMs);
+    const indirect = indirectIn(this.group);
+    const covered = this.group.volumes.filter((one) => !indirect.includes(one));
     // The callback runs first, so that any writer from now on is certain to be fenced.
-    if (leftMs > 0) await this.forEach((volume) => onRenewed(volume, leftMs));
+    if (leftMs > 0) await allEnded(covered.map((volume) => onRenewed(volume, leftMs)));
     this.renewedMs = askedMs;
     this.lastFailure = 'no answer';
     this.apply('renewed');

@@ -5,11 +5,12 @@
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { errorText } from '../../../base/log.js';
 import { safeSuffix, type Random } from '../../../base/random.js';
+import { MAX_GROUP } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
-import { GroupWriter, unmirrored } from './group-writer.js';
-import { groupAt, isComplete, isSameGroup, takenSibling, type Group } from './groups.js';
+import { allEnded, GroupWriter, isSettled, unmirrored } from './group-writer.js';
+import { awaitsFollower, groupAt, isComplete, isSameGroup, takenSibling, type Group } from './groups.js';
 import { HeldLease, type HeldLeaseDeps } from './held-lease.js';
-import { beyond, lastHolderOf, LEASE_NAMESPACE, leaseNameOf } from './lease-plan.js';
+import { beyond, lastHolderOf, LEASE_NAMESPACE, leaseNameOf, termOf } from './lease-plan.js';
 import type { LeaseSurveyorDeps } from './lease-surveyor.js';
 import type { LeaseWriter } from './lease-writer.js';
 
@@ -20,6 +21,9 @@ export interface HoldingsDeps extends Omit<HeldLeaseDeps, 'liveness'>, LeaseSurv
   /** Whether a shutdown may keep this node from sending what it writes to the volume. */
   readonly mayBeCutShort?: (volume: string) => boolean;
 }
+
+/** Writes the Leases of groups that are no longer renewed. */
+type Change = (groups: readonly Group[], isUnfenced: boolean) => Promise<void>;
 
 const TERM_ID_LENGTH = 8;
 
@@ -125,35 +129,51 @@ export class Holdings {
     return held;
   }
 
-  /**
-   * Dissolves the first group that one of the volumes is in. If there is none, it makes a group of them. The old Leases
-   * are renewed no more, and the new ones are adopted as after a restart, whatever the writes in between have achieved.
-   */
-  async regroup(names: readonly string[], isSplit: boolean): Promise<void> {
-    const old = names.map((one) => this.held.get(one)).find((one) => one && one.group.volumes.length > 1);
-    const volumes = old?.group.volumes ?? names.toSorted();
-    if (volumes.length < 2) return;
-    await this.locked(volumes, async () => {
-      const all = [...new Set(volumes.flatMap((one) => this.held.get(one) ?? []))];
+  /** Makes one group of the groups of these volumes. */
+  merge(names: readonly string[]): Promise<void> {
+    return this.regroup(names, async (groups) => {
+      const volumes = groups.flatMap((one) => one.volumes);
+      if (groups.length < 2 || volumes.length > MAX_GROUP) return undefined;
+      if (groups.some(({ name }) => awaitsFollower(groupAt(name, this.cached)))) return undefined;
       const disks = new Map(await Promise.all(volumes.map(async (one) => [one, await this.deps.local(one)] as const)));
-      await Promise.all(all.map((one) => one.confirm()));
-      const isUnchanged = old
-        ? all[0] === old
-        : all.map(({ group }) => group.volumes.join(' ')).join() === volumes.join();
-      if (!isUnchanged || !all.every((one) => one.isUsable && one.isRenewed)) return;
+      const onDisk = [...disks.values()].flatMap(({ snapshots }) => snapshots.map(({ term }) => term));
+      return (ended, isUnfenced) => {
+        const term = Math.max(...ended.map(({ lease }) => termOf(lease)), ...onDisk) + 1;
+        const least = volumes.some((one) => this.deps.mayBeCutShort?.(one)) ? beyond(term) : { term, count: 0 };
+        return this.groups.merge(ended, disks, { term, least, isUnfenced, id: this.termId() });
+      };
+    });
+  }
+
+  /** Makes a group of each part, if they are one group now and `isWanted` holds once that is locked. */
+  split(parts: readonly (readonly string[])[], isWanted: () => boolean): Promise<void> {
+    const volumes = parts.flat().sort();
+    const partOf = (volume: string) => parts.find((part) => part.includes(volume)) ?? [];
+    const change: Change = async ([group], isUnfenced) => group && this.groups.split(group, partOf, isUnfenced);
+    return this.regroup(volumes, ([group]) =>
+      Promise.resolve(group?.volumes.join() === volumes.join() && isWanted() ? change : undefined),
+    );
+  }
+
+  /**
+   * The old records are renewed no more, and the new ones are adopted as after a restart, whatever the writes in between
+   * have achieved. `plan` may wait for the disk, because renewals go on meanwhile.
+   */
+  private regroup(names: readonly string[], plan: (groups: readonly Group[]) => Promise<Change | undefined>) {
+    const volumes = [...new Set(names.flatMap((one) => this.held.get(one)?.group.volumes ?? one))].sort();
+    return this.locked(volumes, async () => {
+      const all = [...new Set(volumes.flatMap((one) => this.held.get(one) ?? []))];
+      const groups = () => all.map(({ group }) => group);
+      const members = all.flatMap(({ group }) => group.volumes).sort();
+      const change = members.join() === volumes.join() && (await plan(groups()));
+      if (!change) return;
+      await allEnded(all.map((one) => one.confirm()));
+      if (!all.every((one) => one.isUsable && one.isRenewed && isSettled(one.group))) return;
       try {
         for (const one of all) for (const volume of one.group.volumes) this.regrouping.set(volume, one);
         const isUnfenced = all.every(({ leftMs }) => leftMs === Infinity);
         for (const one of all) await (isUnfenced ? one.endUnfenced() : one.end());
-        if (old) return await this.groups.dissolve(old.group, isUnfenced, isSplit);
-        const onDisk = [...disks.values()].flatMap(({ snapshots }) => snapshots);
-        const term = Math.max(...[...all, ...onDisk].map((one) => one.term)) + 1;
-        const least = volumes.some((one) => this.deps.mayBeCutShort?.(one)) ? beyond(term) : { term, count: 0 };
-        await this.groups.form(
-          all.map(({ group }) => group),
-          disks,
-          { term, least, isUnfenced, id: this.termId() },
-        );
+        await change(groups(), isUnfenced);
       } finally {
         await this.adoptAll(volumes).finally(() => volumes.forEach((one) => this.regrouping.delete(one)));
       }

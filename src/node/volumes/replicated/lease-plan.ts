@@ -25,7 +25,7 @@ import {
   FOLLOWERS,
   GROUP,
   isUnchanged,
-  RECORD,
+  LINKS,
   UNCHANGED,
   writesSince,
   type LeaseNotes,
@@ -301,22 +301,22 @@ export interface Tenure {
   readonly least: SnapshotNumber | undefined;
   readonly isUnfenced: boolean;
   readonly isQuiet?: boolean;
-  /** See {@link RECORD}. */
-  readonly mark?: string | undefined;
+  /** The volumes of {@link LINKS}, separated by commas. */
+  readonly links?: string;
   readonly notes?: LeaseNotes;
   readonly owner: OwnerReference | undefined;
 }
 
 export function heldLease(lease: Lease, tenure: Tenure): Lease {
   const { node, instance, renewTime, term, lineage, least, owner, notes = {} } = tenure;
-  const own = [LEAST_SNAPSHOT, LINEAGE, UNFENCED, INCOMPLETE, QUIET, CHALLENGED, RECORD];
+  const own = [LEAST_SNAPSHOT, LINEAGE, UNFENCED, INCOMPLETE, QUIET, CHALLENGED, LINKS];
   const kept = Object.entries({ ...lease.metadata.annotations, ...notes }).filter(
     ([name, value]) => !own.includes(name) && (value !== '' || !(name in notes)),
   );
   const annotations: Record<string, string> = { ...Object.fromEntries(kept), [INSTANCE]: `${instance} ${renewTime}` };
   if (lineage.length > 0) annotations[LINEAGE] = lineageText(lineage);
   if (least) annotations[LEAST_SNAPSHOT] = numberText(least);
-  if (tenure.mark) annotations[RECORD] = `${renewTime} ${tenure.mark}`;
+  if (tenure.links) annotations[LINKS] = `${renewTime} ${tenure.links}`;
   const leastText = least ? numberText(least) : '';
   if (tenure.isUnfenced) annotations[UNFENCED] = leastText;
   if (tenure.isQuiet) annotations[QUIET] = `${renewTime} ${leastText}`;
@@ -367,7 +367,7 @@ export function releasedLease(
   incomplete?: 'true' | 'rolled-back',
 ): Lease {
   const lineage = lineageOf(lease);
-  const notes = [GROUP, RECORD, ...(final && !incomplete ? [] : [FOLLOWERS, COPIED_AT, UNCHANGED])];
+  const notes = [GROUP, LINKS, ...(final && !incomplete ? [] : [FOLLOWERS, COPIED_AT, UNCHANGED])];
   const annotations = {
     ...Object.fromEntries(Object.entries(lease.metadata.annotations ?? {}).filter(([name]) => notes.includes(name))),
     [LAST_HOLDER]: lastHolderOf(lease) ?? '',
@@ -392,7 +392,7 @@ export const rolledBackLease = (lease: Lease): Lease =>
 export function releasedMirror(own: Lease, record: Lease, others: string): Lease {
   const copied = [LAST_HOLDER, FINAL_SNAPSHOT, LINEAGE, INCOMPLETE];
   const notes = Object.entries(record.metadata.annotations ?? {}).filter(([name]) => copied.includes(name));
-  const annotations = { ...Object.fromEntries(notes), [GROUP]: others, [RECORD]: noteOf(own, RECORD) ?? '' };
+  const annotations = { ...Object.fromEntries(notes), [GROUP]: others, [LINKS]: `${own.spec?.renewTime} ${others}` };
   const spec = { ...own.spec, holderIdentity: '', leaseTransitions: termOf(record) };
   return { ...own, metadata: { ...own.metadata, annotations }, spec };
 }

@@ -5,7 +5,7 @@ import type { MachineInstance } from '../../../platform/host/machine-instance.js
 import { ApiError, isAlreadyExists, isConflict, isForbidden, isNotFound } from '../../../api/errors.js';
 import type { OwnerReference } from '../../../api/object.js';
 import { LEASES } from '../../../api/resource.js';
-import { groupOf, markedVolumeOf, recordNameOf } from '../../../api/storage/lease-notes.js';
+import { linksOf } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Client } from '../../../client/client.js';
 import { VolumeError } from '../volume-error.js';
@@ -18,6 +18,7 @@ import {
   LEASE_NAMESPACE,
   leaseNameOf,
   renewedAtOf,
+  termOf,
   type Tenure,
 } from './lease-plan.js';
 import { Receipts, type ReceiptStore } from './receipts.js';
@@ -37,6 +38,9 @@ export interface LeaseWriterDeps {
  * another writer.
  */
 export type Author = 'self' | 'earlier-boot' | 'other';
+
+/** A group that keeps changing is read at most this often. */
+const MAX_READS = 8;
 
 const isOutrun = (error: unknown) => isConflict(error) || isAlreadyExists(error) || isNotFound(error);
 /** The write was not done, and will not be. */
@@ -62,15 +66,22 @@ export class LeaseWriter {
     }
   }
 
+  /** Reads the Leases until their links and terms are the same twice in a row, and so were all true at one instant. */
   async readGroup(volume: string): Promise<Group> {
-    const found = new Map([[volume, await this.read(volume)]]);
-    const leaseOf = (one: string) => found.get(one);
     // A worker loses the right to read a Lease when its volume is deleted.
-    const isGone = (error: unknown) => isNotFound(error) || isForbidden(error);
-    const add = async (one: string) => found.has(one) || found.set(one, await this.read(one, isGone));
-    await add(markedVolumeOf(leaseOf(volume)) ?? volume);
-    await Promise.all(groupOf(leaseOf(recordNameOf(volume, leaseOf))).map(add));
-    return groupAt(volume, leaseOf);
+    const read = (one: string) => this.read(one, (error) => isNotFound(error) || (one !== volume && isForbidden(error)));
+    const names = new Set([volume]);
+    for (let reads = 0, before = ''; reads < MAX_READS; reads++) {
+      const found = new Map(await Promise.all([...names].map(async (one) => [one, await read(one)] as const)));
+      const group = groupAt(volume, (one) => {
+        names.add(one);
+        return found.get(one);
+      });
+      const state = JSON.stringify([...found.values()].map((one) => [termOf(one), linksOf(one)]));
+      if (names.size === found.size && (found.size === 1 || state === before)) return group;
+      before = state;
+    }
+    throw new VolumeError(`the group of volume ${volume} keeps changing`);
   }
 
   /** Undefined unless this node holds the Lease. */
@@ -92,7 +103,7 @@ export class LeaseWriter {
   async hold(
     volume: string,
     lease: Lease | undefined,
-    terms: Pick<Tenure, 'term' | 'lineage' | 'least' | 'isUnfenced' | 'isQuiet' | 'mark' | 'notes'>,
+    terms: Pick<Tenure, 'term' | 'lineage' | 'least' | 'isUnfenced' | 'isQuiet' | 'links' | 'notes'>,
   ): Promise<Lease | undefined> {
     const { client, clock, instance, ownerOf } = this.deps;
     const renewTime = rfc3339Micro(clock.nowMs());

@@ -3,6 +3,7 @@
  * `syncSeconds` and when its pods have gone, and tells the Leases and the claims how far the copies have come.
  */
 import type { Cancel } from '../../../base/clock.js';
+import { groupBy } from '../../../base/group-by.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
 import type { Labels, Metrics } from '../../../base/metrics.js';
@@ -29,7 +30,7 @@ type Uses = readonly (readonly string[])[];
 
 export interface ReplicatorDeps extends PartsDeps {
   readonly metrics: Metrics;
-  readonly leases: PartsDeps['leases'] & Pick<WriteLeases, 'grants' | 'setMinSnapshot' | 'note' | 'leaseOf' | 'lacks'>;
+  readonly leases: PartsDeps['leases'] & Pick<WriteLeases, 'grants' | 'merge' | 'setMinSnapshot' | 'note' | 'leaseOf' | 'lacks'>;
   /** For each pod and each NFS export of this machine, the volumes that it uses. */
   readonly used: () => Promise<Uses>;
   /** Whether the pool completes no writes now, so that the copies fall no further behind. */
@@ -196,16 +197,12 @@ export class Replicator implements Service {
 
   private startRounds(uses: Uses, grants: number): void {
     const { clock, log } = this.deps;
-    const [now, used] = [clock.monotonicMs(), new Set(uses.flat())];
+    const now = clock.monotonicMs();
     for (const wanted of new Set([...this.held.keys()].map(this.wantedGroups(uses)))) {
       const members = this.membersOf(wanted);
       const affected = members.flatMap(({ group }) => group);
       if (affected.some((one) => this.busy.has(one)) || members.some((one) => now < one.pausedUntilMs)) continue;
-      const work = this.nextStep(
-        wanted,
-        members.filter(({ volume }) => !used.has(volume)),
-        grants,
-      );
+      const work = this.nextStep(wanted, uses, grants);
       if (!work) continue;
       for (const one of affected) this.busy.add(one);
       void work
@@ -217,7 +214,7 @@ export class Replicator implements Service {
   }
 
   /** Starts what is due for volumes that belong together. They get no copy until they have one record. */
-  private nextStep(wanted: readonly string[], leaving: readonly Held[], grants: number): Promise<void> | undefined {
+  private nextStep(wanted: readonly string[], uses: Uses, grants: number): Promise<void> | undefined {
     const { clock, leases } = this.deps;
     const members = this.membersOf(wanted);
     const names = members.map(({ volume }) => volume);
@@ -227,10 +224,17 @@ export class Replicator implements Service {
       // This node has still to take it back, as after a reboot.
       if (lastHolderOf(group.lease) === this.node && isOpen(group.lease)) return undefined;
     }
-    if (members.some(({ group }) => group.join() !== names.join()))
-      return names.every((one) => leases.isRenewed(one)) ? leases.regroup(names) : undefined;
-    // Former siblings of a volume that is on its own must not hold up its failover.
-    if (names.length === 1 && !takenSibling(leases.groupOf(names.join()))) leases.note(names.join(), { [GROUP]: '' });
+    if (members.some(({ group }) => group.join() !== names.join())) {
+      if (!names.every((one) => leases.isRenewed(one))) return undefined;
+      // A volume that is deleted or has lost its data leaves its group at once.
+      const larger = members.find(({ group }) => group.some((one) => !names.includes(one)))?.group;
+      if (!larger) return leases.merge(names);
+      return leases.split([...groupBy(larger, (one) => String(names.includes(one))).values()], grants);
+    }
+    const [first = '', ...others] = names;
+    // Former siblings must not hold up a failover.
+    if (!takenSibling(leases.groupOf(first))) leases.note(first, { [GROUP]: others.join() });
+    const leaving = members.filter(({ volume }) => !uses.some((use) => use.includes(volume)));
     const reclaimed = leaving.find(({ object }) => isBeingReclaimed(object));
     if (reclaimed) return leases.release(reclaimed.volume, undefined, grants);
     if (leaving.length === 0 && members.every(({ nextMs }) => clock.monotonicMs() < nextMs)) return undefined;
@@ -238,7 +242,7 @@ export class Replicator implements Service {
       members,
       leaving,
       grants,
-      isSplit: () => this.isSplit(names),
+      split: this.partsOf(names, uses),
       hasGrown: () => this.hasGrown(names),
       beforeRelease: () => members.forEach((one) => void this.tell(one)),
       beforeRecord: () => members.forEach((one) => this.report(one)),
@@ -260,10 +264,10 @@ export class Replicator implements Service {
       .map((volumes) => volumes.map(({ metadata }) => metadata.name));
   }
 
-  private async isSplit(names: readonly string[]): Promise<boolean> {
-    const uses = await this.deps.used();
-    const groupOf = joined(this.groupable(uses));
-    return uses.flat().some((one) => names.includes(one)) && new Set(names.map((one) => groupOf(one).join())).size > 1;
+  /** The volumes that pods join. Those that no pod uses stay together. */
+  private partsOf(names: readonly string[], uses: Uses): Uses {
+    const [groupOf, used] = [joined(this.groupable(uses)), new Set(uses.flat())];
+    return [...groupBy(names, (one) => (used.has(one) ? groupOf(one).join() : '')).values()];
   }
 
   private async hasGrown(names: readonly string[]): Promise<boolean> {

@@ -10,9 +10,7 @@ import {
   COPIED_AT,
   FOLLOWERS,
   GIVE_UP,
-  GROUP,
   LEFT_BEHIND,
-  markOf,
   recordNameOf,
   UNCHANGED,
   type LeaseNotes,
@@ -21,7 +19,7 @@ import type { Lease } from '../../../api/types/coordination-v1.js';
 import { VolumeBusyError } from '../mounts/payloads.js';
 import { VolumeError } from '../volume-error.js';
 import { lineageFrom, othersIn } from './group-writer.js';
-import { groupAt, planGroup, siblingsOf, viewOf, type Group, type GroupStep, type Survey } from './groups.js';
+import { groupAt, leaseIn, planGroup, siblingsOf, type Group, type GroupStep, type Survey } from './groups.js';
 import { Holdings, type HoldingsDeps } from './holdings.js';
 import {
   abandonedAt,
@@ -205,7 +203,7 @@ export class WriteLeases implements Service {
       if (wanted.length < 2) return;
       // Nobody can take a volume that is usable without renewals.
       if (held?.isUsable && (!held.isRenewed || names.every((one) => held.group.volumes.includes(one)))) return;
-      if (names.every((one) => this.isRenewed(one))) await this.regroup(names);
+      if (names.every((one) => this.isRenewed(one))) await this.merge(names);
     }
     throw new VolumeBusyError(`volume ${volume} has yet to be grouped with the other volumes of its pod`);
   }
@@ -302,14 +300,9 @@ export class WriteLeases implements Service {
       // This write may be the last one that finds a majority.
       least: !own?.isCsi && volumes.some((one) => mayBeCutShort?.(one)) ? beyond(term) : least,
       isUnfenced: false,
-      mark: volumes.length > 1 ? markOf(lease) : undefined,
-      // A volume that joins after it was surveyed must stay outside.
-      notes: {
-        [GIVE_UP]: '',
-        ...moved,
-        ...(followers && { [FOLLOWERS]: followers }),
-        ...(markOf(lease) && { [GROUP]: othersIn(volumes, name) }),
-      },
+      // A group that joins after it was surveyed must stay outside.
+      links: othersIn(volumes, name),
+      notes: { [GIVE_UP]: '', ...moved, ...(followers && { [FOLLOWERS]: followers }) },
     });
     if (!written) return false;
     await this.holdings.track({ ...group, lease: written }, { isTaken: true }).taken(askedMs);
@@ -329,9 +322,14 @@ export class WriteLeases implements Service {
     return followers.join();
   }
 
-  /** See {@link Holdings.regroup}. */
-  regroup(volumes: readonly string[], isSplit = false): Promise<void> {
-    return this.holdings.regroup(volumes, isSplit);
+  /** See {@link Holdings.merge}. */
+  merge(volumes: readonly string[]): Promise<void> {
+    return this.holdings.merge(volumes);
+  }
+
+  /** Splits a group, unless a pod has got one of its volumes since {@link grants} had that value. */
+  split(parts: readonly (readonly string[])[], grants: number): Promise<void> {
+    return this.holdings.split(parts, () => parts.flat().every((one) => (this.used.get(one) ?? 0) <= grants));
   }
 
   /** What this agent has written, or else what the cache has. */
@@ -374,8 +372,7 @@ export class WriteLeases implements Service {
 
   /** The cached record of the volume's group, as it applies to the volume. Only for reading. */
   leaseOf(volume: string): Lease | undefined {
-    const [own, record] = [this.holdings.cached(volume), this.recordOf(volume)];
-    return record && record !== own ? viewOf(record, own) : own;
+    return leaseIn(groupAt(volume, this.holdings.cached), volume);
   }
 
   /** The cached record as it is stored. */
