@@ -13,6 +13,7 @@ import { ingresses } from './ingress.js';
 import { kubernetes } from './kubernetes.js';
 import { nodes } from './nodes.js';
 import { overload } from './overload.js';
+import { pgbench } from './pgbench.js';
 import { policies } from './policies.js';
 import { proxy } from './proxy.js';
 import { rebuild } from './rebuild.js';
@@ -54,6 +55,7 @@ const BENCHES: readonly Bench[] = [
   failover,
   rebuild,
   volumes,
+  pgbench,
   witness,
   sitesBench,
   badLinkBench,

@@ -16,7 +16,7 @@ $run postgres -D /data/pg -k /tmp -h '*' --min_wal_size=${WAL_MIB} --max_wal_siz
 trap 'kill -INT $pid' TERM
 wait $pid || wait $pid`;
 
-const container = {
+export const container = {
   name: 'postgres',
   image: 'postgres:skein',
   command: ['bash', '-c', START],
