@@ -104,7 +104,7 @@ export class SpaceKeeper implements Service {
     const startMs = clock.monotonicMs();
     const sinceMs = startMs - one.adjustedAtMs;
     try {
-      const hasDrifted = (await pool.quotaOf(name)?.hasDrifted()) ?? sinceMs >= WITHOUT_COUNTERS_MS;
+      const hasDrifted = pool.quotaOf(name)?.hasDrifted() ?? sinceMs >= WITHOUT_COUNTERS_MS;
       if (!hasDrifted && sinceMs < REFRESH_MS) return;
       one.adjustedAtMs = startMs;
       await pool.adjust(name, capacityOf(one.volume).value, this.stopped.signal);

@@ -1,5 +1,5 @@
 /** Measures one volume on btrfs, and sets the limits that `quota-plan.ts` decides. */
-import { readFile } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { fallBackOn } from '../../../base/expected-errors.js';
 import { CommandError, type Command } from '../../../platform/host/command.js';
@@ -71,7 +71,7 @@ export class VolumeQuota {
   async measure(path: string, signal?: AbortSignal): Promise<Measurement> {
     const { last } = this;
     const quotas = await this.deps.extents.quotas(path);
-    const chargedBytes = await chargedTo(quotas);
+    const chargedBytes = chargedTo(quotas);
     const isSame =
       last?.quotas.own.id === quotas.own.id &&
       last.quotas.generation === quotas.generation &&
@@ -88,11 +88,11 @@ export class VolumeQuota {
   }
 
   /** Whether an adjustment is due; undefined if the kernel does not tell. Cheap: it reads two counters in memory. */
-  async hasDrifted(): Promise<boolean | undefined> {
+  hasDrifted(): boolean | undefined {
     if (!this.last) return true;
     const { quotas, chargedBytes, sizeBytes, usedBytes } = this.last;
     if (chargedBytes === undefined) return undefined;
-    const drift = Math.abs(((await chargedTo(quotas)) ?? Infinity) - chargedBytes);
+    const drift = Math.abs((chargedTo(quotas) ?? Infinity) - chargedBytes);
     return drift > Math.min(toleranceOf(sizeBytes), Math.abs(sizeBytes - usedBytes));
   }
 
@@ -116,17 +116,22 @@ export class VolumeQuota {
   }
 }
 
-async function chargedTo(quotas: Quotas): Promise<number | undefined> {
+/** The counters are in memory, and a read through the thread pool would cost many times as much. */
+function counterAt(path: string): number {
+  try {
+    return Number(readFileSync(path, 'latin1'));
+  } catch (error) {
+    return fallBackOn(['ENOENT', 'ENODEV', 'EACCES'], NaN)(error);
+  }
+}
+
+function chargedTo(quotas: Quotas): number | undefined {
   const groups = groupsOf(quotas);
   let bytes = referencedBy(groups.slice(MAX_GROUPS));
   for (const { id } of groups.slice(0, MAX_GROUPS)) {
     // A commit moves bytes from the first to the second, so this order misses none.
     for (const counter of ['rsv_data', 'referenced'])
-      bytes += Number(
-        await readFile(`${quotas.sysfs}/qgroups/0_${id}/${counter}`, 'latin1').catch(
-          fallBackOn(['ENOENT', 'ENODEV', 'EACCES'], undefined),
-        ),
-      );
+      bytes += counterAt(`${quotas.sysfs}/qgroups/0_${id}/${counter}`);
   }
   return Number.isNaN(bytes) ? undefined : bytes;
 }

@@ -33,6 +33,8 @@ export interface ReplicatorDeps extends PartsDeps {
   readonly leases: PartsDeps['leases'] & Pick<WriteLeases, 'grants' | 'merge' | 'setMinSnapshot' | 'note' | 'leaseOf' | 'lacks'>;
   /** For each pod and each NFS export of this machine, the volumes that it uses. */
   readonly used: () => Promise<Uses>;
+  /** Whether a pod of this machine has the volume and is not ending, according to the API. */
+  readonly staysInUse?: (volume: PersistentVolume) => boolean;
   /** Whether the pool completes no writes now, so that the copies fall no further behind. */
   readonly isStalled?: () => boolean;
   /** Told again and again how far behind the copies may be, in milliseconds; undefined while there is none. */
@@ -154,6 +156,8 @@ export class Replicator implements Service {
       this.refresh();
       // Before nodes are known, every machine with a copy would seem to have left the cluster.
       if (this.held.size === 0 || !this.deps.nodes.get('', this.node)) return;
+      // Finding the users reads a file for each volume.
+      if ([...this.held.values()].every((one) => this.isBetweenRounds(one))) return this.reportAll();
       const { grants } = this.deps.leases;
       const uses = await this.deps.used();
       // A group may have changed meanwhile.
@@ -165,6 +169,10 @@ export class Replicator implements Service {
     } finally {
       this.ticking = false;
     }
+  }
+
+  private isBetweenRounds({ nextMs, object }: Held): boolean {
+    return this.deps.clock.monotonicMs() < nextMs && this.deps.staysInUse?.(object) === true;
   }
 
   private refresh(): void {
