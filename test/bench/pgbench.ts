@@ -90,9 +90,12 @@ function figures({ claims, runs }: Database, local: Database): Figure[] {
 }
 
 async function run(context: Context): Promise<Figure[]> {
-  const cluster = await openCluster(context, (hosts) => postgres.prepare(hosts));
+  const cluster = await openCluster(context, async (hosts) => postgres.prepare?.(hosts));
   const local = database('local', 'skein-local', ['data']);
-  const replicated = [database('one', 'skein-replicated', ['data']), database('two', 'skein-replicated', ['data', 'wal'])];
+  const replicated = [
+    database('one', 'skein-replicated', ['data']),
+    database('two', 'skein-replicated', ['data', 'wal']),
+  ];
   const all = [local, ...replicated];
   await Promise.all(all.map((one) => start(cluster, one)));
   for (let turn = 1; turn <= context.rounds; turn++) {

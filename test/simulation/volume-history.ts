@@ -157,11 +157,13 @@ class History {
     const { world } = this;
     const { random, clock } = world;
     // The order of the names and the order of mounting both matter.
-    const volumes = world.parts?.flat() ?? [
-      [SIM_VOLUME, 'wal'],
-      ['wal', SIM_VOLUME],
-      [SIM_VOLUME, 'base'],
-    ][random.int(8)];
+    const volumes =
+      world.parts?.flat() ??
+      [
+        [SIM_VOLUME, 'wal'],
+        ['wal', SIM_VOLUME],
+        [SIM_VOLUME, 'base'],
+      ][random.int(8)];
     const failover = random.int(12) === 0 ? 'manual' : 'automatic';
     const [peers, copies] = [[2, 3, 3, 3, 4][random.int(5)] ?? 3, random.int(4) === 0 ? 2 : 1];
     // One container stands for all pods, so separate groups need their copies on the same machines.

@@ -130,8 +130,7 @@ function chargedTo(quotas: Quotas): number | undefined {
   let bytes = referencedBy(groups.slice(MAX_GROUPS));
   for (const { id } of groups.slice(0, MAX_GROUPS)) {
     // A commit moves bytes from the first to the second, so this order misses none.
-    for (const counter of ['rsv_data', 'referenced'])
-      bytes += counterAt(`${quotas.sysfs}/qgroups/0_${id}/${counter}`);
+    for (const counter of ['rsv_data', 'referenced']) bytes += counterAt(`${quotas.sysfs}/qgroups/0_${id}/${counter}`);
   }
   return Number.isNaN(bytes) ? undefined : bytes;
 }

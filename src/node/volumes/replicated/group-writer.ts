@@ -98,8 +98,8 @@ export class GroupWriter {
   }
 
   /**
-   * The reverse of a merge. The mirrors get the newest head, and link only to their part and to the record. One write to
-   * the record then makes a group of each part.
+   * The reverse of a merge. The mirrors get the newest head, and link only to their part and to the record. One write
+   * to the record then makes a group of each part.
    */
   async split(group: Group, partOf: (volume: string) => readonly string[], staysUnfenced: boolean): Promise<void> {
     const { name, lease, volumes } = group;
@@ -131,7 +131,10 @@ export class GroupWriter {
     const [leases, term, id] = [new Map(group.leases), termOf(record), lineageOf(record).at(-1)?.id ?? ''];
     for (const volume of unmirrored(group)) {
       const write = (own: Lease) => {
-        const [view = record, disk] = [leaseIn({ ...group, leases: leases.set(volume, own) }, volume), disks?.get(volume)];
+        const [view = record, disk] = [
+          leaseIn({ ...group, leases: leases.set(volume, own) }, volume),
+          disks?.get(volume),
+        ];
         if (!record.spec?.holderIdentity)
           return this.writer.release(volume, releasedMirror(own, view, othersIn(volumes, volume)));
         const lineage = disk && termOf(own) < term ? lineageFrom(disk, term, id) : lineageOf(view);

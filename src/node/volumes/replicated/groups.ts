@@ -111,7 +111,8 @@ export const takenSibling = (group: Group): Lease | undefined =>
 /** Whether this group was taken in a failover that a sibling has yet to follow. */
 export const awaitsFollower = (group: Group): boolean =>
   siblingsOf(group).some(
-    (one) => followersOf(group.lease).includes(one) && lastHolderOf(group.leases.get(one)) !== lastHolderOf(group.lease),
+    (one) =>
+      followersOf(group.lease).includes(one) && lastHolderOf(group.leases.get(one)) !== lastHolderOf(group.lease),
   );
 
 /** What this machine has of a member, and the record as it applies to that. */

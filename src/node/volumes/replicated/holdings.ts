@@ -156,8 +156,8 @@ export class Holdings {
   }
 
   /**
-   * The old records are renewed no more, and the new ones are adopted as after a restart, whatever the writes in between
-   * have achieved. `plan` may wait for the disk, because renewals go on meanwhile.
+   * The old records are renewed no more, and the new ones are adopted as after a restart, whatever the writes in
+   * between have achieved. `plan` may wait for the disk, because renewals go on meanwhile.
    */
   private regroup(names: readonly string[], plan: (groups: readonly Group[]) => Promise<Change | undefined>) {
     const volumes = [...new Set(names.flatMap((one) => this.held.get(one)?.group.volumes ?? one))].sort();

@@ -69,7 +69,8 @@ export class LeaseWriter {
   /** Reads the Leases until their links and terms are the same twice in a row, and so were all true at one instant. */
   async readGroup(volume: string): Promise<Group> {
     // A worker loses the right to read a Lease when its volume is deleted.
-    const read = (one: string) => this.read(one, (error) => isNotFound(error) || (one !== volume && isForbidden(error)));
+    const read = (one: string) =>
+      this.read(one, (error) => isNotFound(error) || (one !== volume && isForbidden(error)));
     const names = new Set([volume]);
     for (let reads = 0, before = ''; reads < MAX_READS; reads++) {
       const found = new Map(await Promise.all([...names].map(async (one) => [one, await read(one)] as const)));

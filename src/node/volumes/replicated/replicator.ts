@@ -30,7 +30,8 @@ type Uses = readonly (readonly string[])[];
 
 export interface ReplicatorDeps extends PartsDeps {
   readonly metrics: Metrics;
-  readonly leases: PartsDeps['leases'] & Pick<WriteLeases, 'grants' | 'merge' | 'setMinSnapshot' | 'note' | 'leaseOf' | 'lacks'>;
+  readonly leases: PartsDeps['leases'] &
+    Pick<WriteLeases, 'grants' | 'merge' | 'setMinSnapshot' | 'note' | 'leaseOf' | 'lacks'>;
   /** For each pod and each NFS export of this machine, the volumes that it uses. */
   readonly used: () => Promise<Uses>;
   /** Whether a pod of this machine has the volume and is not ending, according to the API. */
