@@ -12,7 +12,7 @@ import {
   stateOf,
   termOf,
 } from '../../src/node/volumes/replicated/lease-plan.js';
-import { DiskImage, includes, type Content } from '../simulator/sim-snapshot-disk.js';
+import { DiskImage, includes, written, type Content } from '../simulator/sim-snapshot-disk.js';
 import type { VolumeMachine } from '../simulator/sim-volume-machine.js';
 import { World } from './volume-world.js';
 
@@ -90,6 +90,41 @@ describe('the record of a group of volumes', function () {
       assert.deepEqual([[...counts], disturbances(), trash], [[1], [1, 0, 0], []]);
     });
   }
+
+  it('admits a volume only once that is made from its copy, so that the others keep their writes', async () => {
+    await found();
+    world.uses = [['data'], ['wal']];
+    await until('it is split', () => members() === 'wal');
+    await world.clock.run(12_000);
+    a.killAgent();
+    const last = a.image.volume as Content;
+    a.runsSinceMs = a.imageOf('wal').volume = undefined;
+    world.parts = world.uses;
+    world.uses = undefined;
+    // No pod asks for the volume, which would make it.
+    a.tick = () => undefined;
+    a.image.volume = written(last, 'not copied yet');
+    a.startAgent();
+    await until('it is merged', () => members() === 'data,wal' && a.imageOf('wal').volume !== undefined);
+    assert.deepEqual([a.image.volume?.label, a.image.trash], ['not copied yet', []]);
+  });
+
+  it('gives each volume to its copy when the holder is removed and no machine has them all', async () => {
+    await found();
+    const c = world.machines[2] as VolumeMachine;
+    world.isScaledUp = false;
+    for (const one of world.machines) one.switchOff(true);
+    [b.image.others, c.image.others] = [c.image.others, b.image.others];
+    await world.api.patch(PERSISTENTVOLUMES, '', 'wal', 'merge', { metadata: { annotations: { [COPIES]: 'a,c' } } });
+    for (const one of [b, c]) bootWith(one, one.image);
+    await world.clock.run(10_000);
+    await world.api.delete(NODES, '', 'a');
+    b.acquire('data');
+    await until('the claim says what to do', () => members() === 'wal' && world.tally.has('VolumeDataMissing'));
+    await annotate('wal', { [GIVE_UP]: 'b' });
+    c.acquire('wal');
+    await until('both are made', () => b.image.volume !== undefined && c.imageOf('wal').volume !== undefined);
+  });
 
   it('passes to the next member when it is deleted while its holder is lost', async () => {
     world = new World(1);

@@ -128,11 +128,23 @@ export type GroupStep =
   | { readonly type: 'take'; readonly members: readonly Survey[]; readonly restored: SnapshotSet };
 
 /** Data that is deleted, or lost on every machine, must not hold up the rest of its group. */
-const isLost = ({ local }: Survey) => local.isReclaimed === true || (isMissing(local) && !local.hasOtherCopies);
+const isLost = ({ local }: Survey) =>
+  local.isReclaimed === true || (isMissing(local) && local.otherCopies?.length === 0);
+
+/**
+ * Whether the last holder is gone and no other node has all members, as before the first copy of a merged group. The
+ * node that takes it then reports the members that it lacks as missing, and the user can give them to their copies.
+ */
+function isScattered(members: readonly Survey[]): boolean {
+  const lists = members.map(({ local }) => (local.isLastGone ? local.otherCopies : undefined));
+  const hasAll = (node: string) => lists.every((list) => list?.includes(node));
+  return lists.every((list) => list !== undefined && !list.some(hasAll));
+}
 
 /** A node takes a group only if it could take each member. */
 export function planGroup(wanted: string, group: Group, surveys: readonly Survey[], idleMs: number): GroupStep {
-  const members = surveys.filter((one) => one.volume === wanted || !isLost(one));
+  const left = surveys.filter((one) => one.volume === wanted || !isLost(one));
+  const members = isScattered(left) ? left.filter((one) => one.volume === wanted || !isMissing(one.local)) : left;
   const steps = members.map((one) => {
     const step = planMember(one, group, idleMs);
     if (step.type !== 'wait' || one.volume === wanted) return step;

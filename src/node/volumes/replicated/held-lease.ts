@@ -33,7 +33,7 @@ import { nextState, type TenureEvent, type TenureState } from './tenure-state.js
 
 export type OnDisk = Pick<
   Local,
-  'hasVolume' | 'snapshots' | 'lineage' | 'isReadOnly' | 'isCsi' | 'isDevice' | 'isReclaimed' | 'hasOtherCopies'
+  'hasVolume' | 'snapshots' | 'lineage' | 'isReadOnly' | 'isCsi' | 'isDevice' | 'isReclaimed' | 'otherCopies'
 >;
 
 export interface HeldLeaseDeps {

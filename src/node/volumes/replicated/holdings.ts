@@ -129,13 +129,17 @@ export class Holdings {
     return held;
   }
 
-  /** Makes one group of the groups of these volumes. */
-  merge(names: readonly string[]): Promise<void> {
-    return this.regroup(names, async (groups) => {
+  /** Makes one group of the groups of these volumes, or resolves with one that must first be made from its copy. */
+  async merge(names: readonly string[]): Promise<string | undefined> {
+    let unmade: string | undefined;
+    await this.regroup(names, async (groups) => {
       const volumes = groups.flatMap((one) => one.volumes);
       if (groups.length < 2 || volumes.length > MAX_GROUP) return undefined;
       if (groups.some(({ name }) => awaitsFollower(groupAt(name, this.cached)))) return undefined;
       const disks = new Map(await Promise.all(volumes.map(async (one) => [one, await this.deps.local(one)] as const)));
+      // A group is made from its snapshots as a whole, which would undo the latest writes to the other members.
+      unmade = [...disks].find(([, disk]) => !disk.hasVolume && disk.snapshots.length > 0 && !disk.isReclaimed)?.[0];
+      if (unmade !== undefined) return undefined;
       const onDisk = [...disks.values()].flatMap(({ snapshots }) => snapshots.map(({ term }) => term));
       return (ended, isUnfenced) => {
         const term = Math.max(...ended.map(({ lease }) => termOf(lease)), ...onDisk) + 1;
@@ -143,6 +147,7 @@ export class Holdings {
         return this.groups.merge(ended, disks, { term, least, isUnfenced, id: this.termId() });
       };
     });
+    return unmade;
   }
 
   /** Makes a group of each part, if they are one group now and `isWanted` holds once that is locked. */

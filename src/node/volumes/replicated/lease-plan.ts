@@ -193,8 +193,8 @@ export interface Local {
   readonly bootingMs?: number;
   /** Its claim was deleted, and its data goes to the trash. */
   readonly isReclaimed?: boolean;
-  /** Another node is listed with a copy, and has not reported it as missing. */
-  readonly hasOtherCopies?: boolean;
+  /** The other nodes that are listed with a copy, and have not reported it as missing. Undefined if not known. */
+  readonly otherCopies?: readonly string[] | undefined;
 }
 
 export const isMissing = ({ hasVolume, snapshots }: Pick<Local, 'hasVolume' | 'snapshots'>): boolean =>

@@ -97,7 +97,7 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
       other !== node && !isGone(other) && volume && reportsOf(volume).get(other)?.fault !== 'Missing';
     return {
       isReclaimed: volume !== undefined && isBeingReclaimed(volume),
-      hasOtherCopies: !volume || homesOf(name).some(has),
+      otherCopies: volume && homesOf(name).filter(has),
       hasVolume,
       snapshots,
       lineage,

@@ -323,8 +323,9 @@ export class WriteLeases implements Service {
   }
 
   /** See {@link Holdings.merge}. */
-  merge(volumes: readonly string[]): Promise<void> {
-    return this.holdings.merge(volumes);
+  async merge(volumes: readonly string[]): Promise<void> {
+    const unmade = await this.holdings.merge(volumes);
+    if (unmade !== undefined) await this.tryAcquire(unmade);
   }
 
   /** Splits a group, unless a pod has got one of its volumes since {@link grants} had that value. */
