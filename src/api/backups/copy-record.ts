@@ -15,40 +15,38 @@ export interface CopyRecord {
   readonly paths: readonly ClaimedPath[];
 }
 
-/** `project` is the value of the project's label. */
-export const copyRecordName = (project: string): string => `${project}.restored-copy`;
+/** It is for the whole namespace, because the same files can be deployed under any project name. */
+export const COPY_RECORD = 'skein.restored-copy';
 
 export const readCopyRecord = ({ metadata, data = {} }: ConfigMap): CopyRecord => ({
   originals: metadata.annotations?.[BACKUP_ANNOTATION.copyOf]?.split(',').filter(Boolean) ?? [],
   paths: Object.entries(data).map(([claim, path]) => ({ claim, path })),
 });
 
-export const releaseCommand = (namespace: string, project: string): string =>
-  `kubectl -n ${namespace} annotate configmap ${copyRecordName(project)} ${BACKUP_ANNOTATION.copyOf}-`;
+export const releaseCommand = (namespace: string): string =>
+  `kubectl -n ${namespace} annotate configmap ${COPY_RECORD} ${BACKUP_ANNOTATION.copyOf}-`;
+
+export const isCopyRecord = ({ kind, metadata }: KubeObject): boolean =>
+  kind === 'ConfigMap' && metadata.name === COPY_RECORD;
 
 /** A project that is down and has no claims has left only the record of its machines. */
-const projectOf = ({ kind, metadata: { labels, name = '' } }: KubeObject) =>
-  labels?.[PROJECT_LABEL] ??
-  (kind === 'ConfigMap' ? /^([a-z\d-]+)\.(?:machines|restored-copy)$/.exec(name)?.[1] : undefined);
+const isOfProject = ({ kind, metadata: { labels, name = '' } }: KubeObject) =>
+  labels?.[PROJECT_LABEL] !== undefined || (kind === 'ConfigMap' && name.endsWith('.machines'));
 
 /**
- * Returns the records of the projects among `objects`, by name. The copy of a copy inherits its record. It has none if
- * it returns to the namespace of an original, whose files are then true again.
+ * Returns the record for a copy of `objects`, unless they have no project. The copy of a copy inherits its record. If
+ * it returns to the namespace of one of its originals, it replaces that one, and is still a copy of the earlier ones.
  */
-export function copyRecordsFor(
+export function copyRecordFor(
   objects: readonly KubeObject[],
   { from, to }: { readonly from: string; readonly to: string },
   paths: readonly ClaimedPath[],
-): Map<string, ConfigMap | undefined> {
-  const maps = new Map(objects.filter(({ kind }) => kind === 'ConfigMap').map((one) => [one.metadata.name, one]));
-  const names = new Set(objects.flatMap((one) => projectOf(one) ?? []).map(copyRecordName));
-  return new Map(
-    Array.from(names, (name) => {
-      const earlier = readCopyRecord(maps.get(name) ?? { metadata: {} });
-      const annotations = { [BACKUP_ANNOTATION.copyOf]: [...earlier.originals, from].join() };
-      const data = Object.fromEntries([...earlier.paths, ...paths].map(({ claim, path }) => [claim, path]));
-      const record = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { namespace: to, name, annotations }, data };
-      return [name, earlier.originals.includes(to) ? undefined : record];
-    }),
-  );
+): ConfigMap | undefined {
+  const inherited = objects.find(isCopyRecord);
+  if (!inherited && !objects.some(isOfProject)) return undefined;
+  const earlier = readCopyRecord(inherited ?? { metadata: {} });
+  const line = [...earlier.originals, from, to];
+  const annotations = { [BACKUP_ANNOTATION.copyOf]: line.slice(0, line.indexOf(to)).join() };
+  const data = Object.fromEntries([...earlier.paths, ...paths].map(({ claim, path }) => [claim, path]));
+  return { apiVersion: 'v1', kind: 'ConfigMap', metadata: { namespace: to, name: COPY_RECORD, annotations }, data };
 }

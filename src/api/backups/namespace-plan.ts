@@ -5,7 +5,7 @@
 import type { Manifest, SavedVolume } from './catalog.js';
 import { claimClassifier, isOf, objectsOf, type StoredObject } from './contents.js';
 import { planCopy } from './copy-plan.js';
-import { copyRecordsFor } from './copy-record.js';
+import { copyRecordFor, isCopyRecord } from './copy-record.js';
 import { claimFor, withClaimsForPaths } from './host-paths.js';
 import type { BackupRestoreSpec, SavedPath } from './resources.js';
 import { unboundClaim } from './restored-claims.js';
@@ -100,16 +100,14 @@ export function planNamespace(
     ...one,
     object: withClaimsForPaths(`${one.resource.group}/${one.resource.resource}`, one.object, paths),
   }));
-  const records = copyRecordsFor(
+  const record = copyRecordFor(
     objects.map(({ object }) => object),
     { from: namespace, to: toNamespace },
     paths,
   );
-  // The records come first, so that an `up` during the restore finds them.
-  const first = [...records.values()].flatMap((object) =>
-    object ? { resource: CONFIGMAPS, object, uid: '', owners: [], managers: [] } : [],
-  );
-  const rest = moved.filter(({ object }) => object.kind !== 'ConfigMap' || !records.has(object.metadata.name ?? ''));
+  // The record comes first, so that an `up` during the restore finds it.
+  const first = record ? [{ resource: CONFIGMAPS, object: record, uid: '', owners: [], managers: [] }] : [];
+  const rest = moved.filter(({ object }) => !isCopyRecord(object));
   const copy = planCopy<PlannedObject>([...first, ...paths.map(asClaim), ...rest], [namespace]);
   const notes = paths.map(({ path, node, claim: name }) => `the files of ${path} on ${node} are in the claim ${name}`);
   return { objects: copy.objects, warnings: [...warnings, ...notes, ...copy.warnings] };

@@ -1,14 +1,12 @@
 /** What the commands leave stopped in a restored copy of a project, and how they explain it. */
-import { copyRecordName, readCopyRecord, releaseCommand, type CopyRecord } from '../../api/backups/copy-record.js';
+import { COPY_RECORD, readCopyRecord, releaseCommand, type CopyRecord } from '../../api/backups/copy-record.js';
 import type { KubeObject } from '../../api/object.js';
-import { objectName, PROJECT_LABEL } from '../translate/names.js';
 import type { ServicePlan } from '../translate/translate.js';
 import { serviceOf } from './changes.js';
 import type { ProjectClient } from './project-client.js';
 
 export async function readCopy(client: ProjectClient): Promise<CopyRecord | undefined> {
-  const name = copyRecordName(objectName(client.project));
-  const record = await client.find({ kind: 'ConfigMap', metadata: { name } });
+  const record = await client.find({ kind: 'ConfigMap', metadata: { name: COPY_RECORD } });
   return record && readCopyRecord(record);
 }
 
@@ -17,10 +15,10 @@ export const isLeftOut = ({ shared, workload }: ServicePlan): boolean =>
   shared !== undefined && (shared.length > 0 || workload.kind === 'Job');
 
 export function sharingText(workload: KubeObject, shared: readonly string[]): string {
-  const { namespace = '', labels } = workload.metadata;
+  const { namespace = '' } = workload.metadata;
   return (
     `${serviceOf(workload)} is not started in this restored copy: ${shared.join(', and ')}. Change that in the files. ` +
-    `To let the copy take the original's place, run ${releaseCommand(namespace, labels?.[PROJECT_LABEL] ?? '')}`
+    `To let the copy take the original's place, run ${releaseCommand(namespace)}`
   );
 }
 

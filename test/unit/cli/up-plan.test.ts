@@ -455,7 +455,7 @@ describe('the plan of a Compose command', function () {
       await restore(SAVED);
       assert.match(await must('up'), /the files of \/srv\/db\/rows are in the claim path-db/);
       write({ db: { ...onPath, image: 'db:2' } });
-      for (const lines of [['up'], ['rollback'], ['down', 'up']]) {
+      for (const lines of [['up'], ['rollback'], ['down', 'up'], ['down', 'up -p renamed']]) {
         for (const line of lines) await must(line);
         await assertOnClaim();
       }
