@@ -23,6 +23,12 @@ const cache = (resources: object) =>
     resources,
   });
 
+/** Leaves the host a fifth of a core, which it gets even while the other suites keep this machine busy. */
+const SLOW_PROCESSOR = `while read -r group; do for file in "$group"/cpu.{max,cfs_quota_us}; do
+  [ ! -f "$file" ] || echo 20000 >"$file"; done; done <"$(dirname "\${DOCKER_HOST#unix://}")/confined"`;
+const busy = (resources: object) =>
+  app({ ...script('while :; do :; done'), resources }, {}, { strategy: { type: 'Recreate' } });
+
 const INODES = [/Pod default\/inodes used the most: \d+ inodes/, /repair the program that makes so many/] as const;
 const PROCESSES = [/Pod default\/processes used the most: \d+ processes/, /Repair the program that leaks/] as const;
 const MEMORY = [/Pod default\/app-.* memory/, /Set `resources.limits.memory`/] as const;
@@ -53,6 +59,12 @@ export const pressure: Suite = {
         NodeShortOfProcesses: PROCESSES,
       },
       fix: `printed ps; kubectl delete pod inodes processes\n${cache({ limits: { memory: '128Mi' } })}`,
+    },
+    {
+      when: 'a pod takes all CPU time',
+      provoke: busy({}) + ROLLED_OUT + SLOW_PROCESSOR,
+      expect: { NodeShortOfCPU: [/Pod default\/app-\S+ used most of the CPU/, /Set `resources.limits.cpu`/] },
+      fix: busy({ limits: { cpu: '20m' } }) + ROLLED_OUT,
     },
   ],
 };

@@ -1,9 +1,22 @@
 /**
- * Disks of a replicated volume that rot or fill. The pod runs on h2, whose pool is a sparse
+ * Disks of a replicated volume that rot, fill or go back in time. The pod runs on h2, whose pool is a sparse
  * file on a small ext3. The copy is on h1, whose pool is a small btrfs.
  */
 import { rot } from '../../support/rot.js';
-import { app, claim, inTurn, MOUNT, on, ON_CLAIM, script, type Act, type Suite } from './case.js';
+import {
+  app,
+  claim,
+  inTurn,
+  MOUNT,
+  on,
+  ON_CLAIM,
+  restart,
+  script,
+  switchOff,
+  switchOn,
+  type Act,
+  type Suite,
+} from './case.js';
 
 const VOLUMES = '"${SKEIN_DATA_DIR:?}/volumes"';
 const disk = (type: string, place: string) =>
@@ -22,8 +35,42 @@ const write = (name: string) =>
   inTurn(inPod(`(echo ${MARKER}; seq 9999) >/data/${name}; sync /data/${name}`), (site) =>
     site.until('the copy', () => site.shell(`find ${VOLUMES}/btrfs -name ${name} -size +40k`)),
   );
+const has = (name: string) => inPod(`grep "${MARKER}" /data/${name}`);
 
+/** Changes the disk of h2 while that machine is off. */
+const whileOff = (text: string, meanwhile: Act = 'true') =>
+  inTurn(
+    switchOff(2),
+    meanwhile,
+    on(
+      2,
+      `findmnt -rno TARGET -t btrfs | grep "^\${SKEIN_DATA_DIR:?}/" | sort -r | xargs -r umount
+      while [ -n "$(losetup --associated ${VOLUMES}/pool.img)" ]; do sleep 0.2; done; ${text}`,
+    ),
+    switchOn(2),
+  );
+const SAVE = `fsfreeze --freeze ${VOLUMES}/btrfs; trap 'fsfreeze --unfreeze ${VOLUMES}/btrfs' EXIT; cp ${VOLUMES}/pool.img saved.img`;
+/** The Lease records the newest snapshot when the pod stops. */
+const goBack = (name: string, meanwhile?: Act) =>
+  inTurn(
+    on(2, SAVE),
+    write(name),
+    `kubectl scale statefulset app --replicas 0
+    until [ -z "$(command kubectl -n kube-system get lease "volume-$(kubectl get pvc app -o jsonpath='{.spec.volumeName}')" -o jsonpath='{.spec.holderIdentity}')" ]; do sleep 2; done`,
+    whileOff(`cp saved.img ${VOLUMES}/pool.img`, meanwhile),
+  );
+const START = 'kubectl scale statefulset app --replicas 1';
+
+/** Runs the command that the claim's Event gives. */
+const GIVE_UP = `eval "$(printed 'kubectl -n default describe' | grep -o 'kubectl -n kube-system annotate[^"]*' | tail -1)"`;
 const DISMISS = "printed 'kubectl -n default delete event'";
+
+/** The repair reads the damaged copy. That raises the error counters, which the node reports at its next check. */
+const errorsReported: Act = (site) =>
+  site.until('the report of all errors', () =>
+    site.shell(`errors=$(btrfs device stats ${VOLUMES}/btrfs | awk '{ sum += $NF } END { print sum }')
+      grep -iE "errors.:$errors[,}]" ${VOLUMES}/scrub.json`),
+  );
 
 export const volumes: Suite = {
   hosts: 2,
@@ -44,7 +91,7 @@ export const volumes: Suite = {
         VolumeCopyDamaged: [/copy on node h1 has unreadable data/, /Check the disk.*dismiss/],
         DataSetAside: [/default\/app/, /dismiss/],
       },
-      fix: inTurn(write('repaired'), DISMISS),
+      fix: inTurn(write('repaired'), errorsReported, DISMISS),
     },
     {
       when: 'a pool is full while its trash has data',
@@ -52,6 +99,34 @@ export const volumes: Suite = {
       expect: { TrashAtRisk: [/default\/app will be erased.*full volume pool/, /Free space in its volume pool/] },
       // The entry is the damaged copy, which the next scrub would report again.
       fix: `rm ${VOLUMES}/btrfs/ballast-*; skein volume trash purge -y "$(printed skein | grep -o '^h1/[^ ]*')"; ${DISMISS}`,
+    },
+    {
+      when: 'a disk goes back in time',
+      provoke: goBack('second'),
+      expect: { VolumeRolledBack: [/on node h2 is older.*replaced by the copy on node h1/, /Check its data/] },
+      // The old data is set aside, with a notice, if the disk was saved between a write and its snapshot.
+      fix: inTurn(
+        `kubectl cordon h1; ${START}`,
+        has('second'),
+        `kubectl uncordon h1; ${DISMISS}; kubectl delete event --field-selector reason=VolumeSetAside`,
+      ),
+    },
+    {
+      when: 'a disk goes back in time, and the newer copy is lost',
+      provoke: goBack(
+        'third',
+        inTurn(
+          `find ${VOLUMES}/btrfs/{copies,snapshots,volumes} -mindepth 1 -maxdepth 1 -inum 256 -exec btrfs subvolume delete {} +`,
+          restart(1),
+        ),
+      ),
+      expect: {
+        VolumeDataOutdated: [
+          /on node h2 is older.*No ready node has the newer data/,
+          /Do what the claim's last Event says/,
+        ],
+      },
+      fix: inTurn(`${GIVE_UP}; kubectl cordon h1; ${START}`, has('second'), 'kubectl uncordon h1', DISMISS),
     },
   ],
 };
