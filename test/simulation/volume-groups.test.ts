@@ -126,6 +126,15 @@ describe('the record of a group of volumes', function () {
     await until('both are made', () => b.image.volume !== undefined && c.imageOf('wal').volume !== undefined);
   });
 
+  it("fails over although a user has raised the term of a member's Lease", async () => {
+    await found();
+    await annotate('wal', {}, { leaseTransitions: 2 ** 31 - 1 });
+    await world.clock.run(20_000);
+    a.switchOff(false);
+    await until('the pod runs on b', () => world.writer === b);
+    assert.equal(termOf(world.ownLeaseOf('wal')), termOf(world.lease));
+  });
+
   it('passes to the next member when it is deleted while its holder is lost', async () => {
     world = new World(1);
     world.found(3, 1, ['base', 'data', 'wal']);

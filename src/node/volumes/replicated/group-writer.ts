@@ -137,7 +137,7 @@ export class GroupWriter {
         ];
         if (!record.spec?.holderIdentity)
           return this.writer.release(volume, releasedMirror(own, view, othersIn(volumes, volume)));
-        const lineage = disk && termOf(own) < term ? lineageFrom(disk, term, id) : lineageOf(view);
+        const lineage = disk && termOf(own) !== term ? lineageFrom(disk, term, id) : lineageOf(view);
         return this.hold(volume, own, record, { links: volumes, group: withSiblings(group), lineage });
       };
       leases.set(volume, await this.rewrite(group, volume, write));
@@ -151,11 +151,17 @@ export class GroupWriter {
       linksOf(own).includes(group.name) || (linksOf(own).length > 0 && own.spec?.renewTime === known?.spec?.renewTime);
     for (let tries = 0; tries < TRIES; tries++) {
       const own = tries === 0 ? known : await this.writer.read(volume);
-      if (!own || !isMember(own) || termOf(own) > termOf(group.lease)) break;
+      if (!own || !isMember(own)) break;
+      // A node writes the record before the mirrors. If that is unchanged, a user has raised the mirror's term.
+      if (termOf(own) > termOf(group.lease) && !(await this.isCurrent(group))) break;
       const written = await write(own);
       if (written) return written;
     }
     throw new VolumeError(`the write lease of volume ${volume} was changed meanwhile`);
+  }
+
+  private async isCurrent({ name, lease }: Group): Promise<boolean> {
+    return (await this.writer.read(name))?.metadata.resourceVersion === lease?.metadata.resourceVersion;
   }
 
   private hold(volume: string, own: Lease | undefined, record: Lease, { links, group, lineage }: Mirror) {
