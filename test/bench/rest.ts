@@ -22,7 +22,7 @@ interface Row {
   readonly name: string;
   readonly about: string;
   readonly hasWorker?: boolean;
-  /** Replicated volumes, each with a pod of its own on the first peer. */
+  /** Replicated volumes, each with a pod of its own on the worker, or else on the first peer. */
   readonly volumes?: number;
   readonly isWritten?: boolean;
   readonly goals: Partial<Cost>;
@@ -32,6 +32,7 @@ const ROWS: readonly Row[] = [
   { name: 'rest-peers', about: 'three idle peers', goals: { written: 0.05, traffic: 8, cpu: 1 } },
   { name: 'rest-worker', about: 'three idle peers with a worker', hasWorker: true, goals: { written: 0.1 } },
   { name: 'rest-volume', about: 'one unchanged replicated volume', volumes: 1, goals: { written: 0.3 } },
+  { name: 'rest-worker-volume', about: 'the same on a worker', hasWorker: true, volumes: 1, goals: { written: 0.3 } },
   { name: 'rest-volume-30', about: '30 unchanged replicated volumes', volumes: 30, goals: { written: 0.3 } },
   { name: 'rest-sync', about: '29 bytes synced every 5 s', volumes: 1, isWritten: true, goals: { written: 5 } },
   { name: 'rest-sync-10', about: 'the same in ten volumes', volumes: 10, isWritten: true, goals: { written: 10 } },
@@ -46,7 +47,7 @@ const COLUMNS = [
 
 const WRITE = ['sh', '-c', 'while :; do date | dd of=/data/date conv=notrunc,fsync 2>/dev/null; sleep 5; done'];
 
-async function startVolumes(cluster: Cluster, { volumes = 0, isWritten }: Row): Promise<void> {
+async function startVolumes(cluster: Cluster, { volumes = 0, isWritten, hasWorker }: Row): Promise<void> {
   const api = await cluster.api(1);
   for (let at = 0; at < volumes; at++) {
     const name = `rest-${at}`;
@@ -62,7 +63,7 @@ async function startVolumes(cluster: Cluster, { volumes = 0, isWritten }: Row): 
     await api.call('POST', `${NAMESPACE}/pods`, {
       metadata: { name, labels: { app: 'rest' } },
       spec: {
-        nodeSelector: { 'kubernetes.io/hostname': 'h1' },
+        nodeSelector: { 'kubernetes.io/hostname': `h${hasWorker ? WORKER : 1}` },
         containers: [{ name: 'main', image: 'busybox:skein', command: isWritten ? WRITE : SLEEP, volumeMounts }],
         volumes: [{ name: 'data', persistentVolumeClaim: { claimName: name } }],
       },

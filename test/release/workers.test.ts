@@ -137,6 +137,22 @@ describe('a worker beside three peers', function () {
     await kubectl('uncordon', ...others);
   });
 
+  it('keeps an idle volume without writing its Lease', async () => {
+    const { spec } = await call('GET', `${CLAIMS}/shared`);
+    await until(
+      'the last write is older than a renewal lasts',
+      async () => {
+        const lease = await call(
+          'GET',
+          `/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/volume-${spec.volumeName}`,
+        );
+        return Date.now() - Date.parse(lease.spec.renewTime) > 15_000;
+      },
+      2 * WAIT_MS,
+    );
+    await inPod('back', 'echo third >>/data/file');
+  });
+
   it('goes on with another peer when its own is cut off', async () => {
     const servers = async () => [
       ...(await readFile(cluster.agent(WORKER).logFile, 'utf8')).matchAll(/connected to a peer server=[\d.]+\.(\d+):/g),
@@ -163,6 +179,7 @@ describe('a worker beside three peers', function () {
         ),
       );
       await until('it runs', async () => (await inPod('later', 'echo hello')) === 'hello\n');
+      await inPod('back', 'echo fourth >>/data/file');
     } finally {
       await lab.heal(used);
     }

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { historyCount } from '../support/history-count.js';
-import { runRegroupingHistory, runVolumeHistory } from './volume-history.js';
+import { runRegroupingHistory, runVolumeHistory, runWorkerHistory } from './volume-history.js';
 
 const { SEED, FIRST = '1' } = process.env;
 const [first, count] = SEED ? [Number(SEED), 1] : [Number(FIRST), historyCount(200)];
@@ -46,6 +46,12 @@ describe('a replicated volume under faults', () => {
     this.timeout(60_000 + count * 1_000);
     for (let seed = first; seed < first + count / 20; seed++)
       assert.deepEqual((await runRegroupingHistory(seed, SEED !== undefined)).problems, [], `SEED=${seed}`);
+  });
+
+  it('keeps these promises on a worker', async function () {
+    this.timeout(60_000 + count * 1_000);
+    for (let seed = first; seed < first + count / 5; seed++)
+      assert.deepEqual((await runWorkerHistory(seed, SEED !== undefined)).problems, [], `SEED=${seed}`);
   });
 
   it('survives the rare histories that once failed', async function () {

@@ -23,8 +23,8 @@ for (const volumes of [['data'], ['wal', 'data']]) {
     let world: CountingWorld;
     let a: VolumeMachine, b: VolumeMachine, c: VolumeMachine;
 
-    async function found(peers = 3): Promise<void> {
-      world = new CountingWorld(1);
+    async function found(peers = 3, worker?: string): Promise<void> {
+      world = Object.assign(new CountingWorld(1), { worker });
       world.found(peers, 1, volumes);
       [a, b, c] = world.machines as [VolumeMachine, VolumeMachine, VolumeMachine];
       await world.clock.run(20_000);
@@ -56,6 +56,52 @@ for (const volumes of [['data'], ['wal', 'data']]) {
         assert.deepEqual([world.writer, world.tally.get('frozen')], [a, undefined]);
       });
     }
+
+    describe('on a worker', () => {
+      beforeEach(async () => {
+        await found(3, 'a');
+        await rest();
+        await until('rest', () => isQuiet(world.lease!));
+      });
+
+      it('writes only after a proof was too slow', async () => {
+        const before = world.writes;
+        await world.clock.run(10 * 60_000);
+        assert.ok(world.writes - before < 30, `${world.writes - before} of 300 renewals were written`);
+        assert.deepEqual([world.writer, world.tally.get('frozen')], [a, undefined]);
+      });
+
+      it('fails over as soon as the Node is not ready, also to a peer that has just booted', async () => {
+        b.switchOff(false);
+        boot(b);
+        await world.clock.run(15_000);
+        world.notReadyMs = 50_000;
+        a.isCutOff = true;
+        await until('the node is not ready', () => !world.isReady('a'));
+        await runsOn(b, VOLUME_CHALLENGE_MS - 2_000);
+        assert.ok(a.isPaused);
+      });
+
+      it('comes to rest again without a freeze when either peer is lost', async () => {
+        for (const peer of [b, c]) {
+          peer.switchOff(false);
+          await world.clock.run(10_000);
+          await until('rest', () => isQuiet(world.lease!));
+          boot(peer);
+          await world.clock.run(10_000);
+        }
+        assert.deepEqual([world.writer, world.tally.get('frozen')], [a, undefined]);
+      });
+
+      it('is renewed by writes while a peer has an earlier release', async () => {
+        const unknown = () => Promise.reject(new Error('not found'));
+        Object.assign(c.agent?.handlers ?? {}, { 'volumes.protocol': unknown, 'volumes.prove': unknown });
+        await world.clock.run(70_000);
+        const before = world.writes;
+        await world.clock.run(60_000);
+        assert.ok(world.writes - before > 20 && !isQuiet(world.lease!));
+      });
+    });
 
     it('writes each Lease once for a round of copies', async () => {
       await found();

@@ -11,6 +11,8 @@ import { reportsOf } from '../../src/api/storage/holder-reports.js';
 import { linksOf, recordNameOf } from '../../src/api/storage/lease-notes.js';
 import type { Lease } from '../../src/api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../src/api/types/core-v1.js';
+import { KUBELET_LABEL } from '../../src/api/skein/node-kinds.js';
+import { COPIES_LABEL, WORKER_KUBELET } from '../../src/api/workers/nodes.js';
 import { rfc3339 } from '../../src/base/clock.js';
 import { silentLogger, type Logger } from '../../src/base/log.js';
 import { seededRandom } from '../../src/base/random.js';
@@ -63,6 +65,9 @@ export class World implements VolumeWorld {
   uses: (readonly string[])[] | undefined;
   /** The sets of volumes that {@link uses} never separates. All volumes are one, unless given. */
   parts: (readonly string[])[] | undefined;
+  /** This node is labelled as a worker and is in no view. It still counts towards the majority. */
+  worker: string | undefined;
+  notReadyMs = NOT_READY_MS;
   isManual = false;
   /** The pod's affinity excludes this node. */
   shunned: string | undefined;
@@ -188,7 +193,7 @@ export class World implements VolumeWorld {
   }
 
   members(): string[] {
-    return this.connected().map(({ name }) => name);
+    return this.connected().flatMap(({ name }) => (name === this.worker ? [] : name));
   }
 
   isCurrent(machine: VolumeMachine): boolean {
@@ -213,8 +218,10 @@ export class World implements VolumeWorld {
   private setReady(name: string, ready: boolean): void {
     const lastTransitionTime = rfc3339(this.clock.nowMs());
     const status = { conditions: [{ type: 'Ready', status: ready ? 'True' : 'Unknown', lastTransitionTime }] };
-    if (this.node(name)) void this.api.updateStatus(NODES, { metadata: { name }, status });
-    else this.api.seed(NODES, { metadata: { name }, status });
+    const labels = { [KUBELET_LABEL]: WORKER_KUBELET, [COPIES_LABEL]: 'true' };
+    const node = { metadata: { name, ...(name === this.worker && { labels }) }, status };
+    if (this.node(name)) void this.api.updateStatus(NODES, node);
+    else this.api.seed(NODES, node);
     this.deleted.delete(name);
   }
 
@@ -255,7 +262,7 @@ export class World implements VolumeWorld {
     if (this.isQuorate) {
       this.quorateMs = nowMs;
       for (const name of this.peers) {
-        const ready = nowMs - (this.seenMs.get(name) ?? 0) < NOT_READY_MS;
+        const ready = nowMs - (this.seenMs.get(name) ?? 0) < this.notReadyMs;
         const isLeaving = isShuttingDown(this.node(name));
         // The condition of a shutdown stays until the machine is silent or has booted.
         if (isLeaving && ready && !connected.some((one) => one.name === name && !this.leaving.has(one))) continue;

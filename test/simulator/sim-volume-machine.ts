@@ -36,6 +36,8 @@ export interface VolumeWorld {
   readonly volumeNames: readonly string[];
   /** The volumes of each pod, as the agent sees them. One pod has all, unless given. */
   readonly uses: readonly (readonly string[])[] | undefined;
+  /** The node that asks the others for its proofs. */
+  readonly worker: string | undefined;
   logOf(machine: VolumeMachine): Logger;
   hasMajority(machine: VolumeMachine): boolean;
   /** The names of the machines that reach each other. */
@@ -78,7 +80,7 @@ export class VolumeMachine {
   isUnreadable = false;
   /** The pool has no room for copies. */
   isCrowded = false;
-  /** False stands for a worker, or a cluster that has older releases: its Leases are renewed by writes. */
+  /** False stands for a cluster that has older releases: its Leases are renewed by writes. */
   confirmsReads = true;
   /** What the machine last heard from the cluster. */
   wantsPod = false;
@@ -200,7 +202,7 @@ export class VolumeMachine {
         instance: { id: this.bootId, uptimeMs: () => world.clock.monotonicMs() - this.bootedMs },
         hasMajority: () => world.hasMajority(this),
         majorityView: () =>
-          world.hasMajority(this)
+          world.hasMajority(this) && world.worker !== this.name
             ? { id: world.members().join(), members: world.members(), confirmsReads: this.confirmsReads }
             : undefined,
         registeredPeers: () => this.peers,
@@ -224,7 +226,10 @@ export class VolumeMachine {
       },
       clock,
     );
-    this.agent = { ...replication, clock, integrity, handlers };
+    const proofs: NodeHandlers = {
+      'volumes.prove': (_, { caller }) => replication.liveness.readFor(caller.worker?.name),
+    };
+    this.agent = { ...replication, clock, integrity, handlers: { ...handlers, ...proofs } };
     for (const service of [...replication.services, nodes, volumes]) void service.start();
   }
 
@@ -327,8 +332,12 @@ export class VolumeMachine {
   private calls(clock: Clock): SimNodeCalls {
     return new SimNodeCalls({
       clock,
-      caller: { user: `system:node:${this.name}` },
+      caller: {
+        user: `system:node:${this.name}`,
+        worker: this.world.worker === this.name ? { name: this.name, id: '' } : undefined,
+      },
       delayMs: () => this.delayMs(),
+      grants: () => true,
       sizeOf: sizeOfStream,
       connect: (to) => {
         const other = this.world.route(this, to);

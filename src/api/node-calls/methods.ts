@@ -70,6 +70,15 @@ export const NODE_METHODS = {
     result: {},
     deadline: USUAL,
   },
+  /** A peer reads the Leases of all volumes that the calling worker holds, in a majority. */
+  'volumes.prove': {
+    ...COPY,
+    callers: READS_VOLUME,
+    route: 'GET /skein/v1/volume-proofs/{volume}',
+    parameters: { volume: name },
+    result: { json: listOf(record({ volume: name, version: text })) },
+    maxBytes: MIB,
+  },
   /** Lists the numbers of the complete snapshots of a volume. */
   'volumes.list': {
     ...COPY,

@@ -182,6 +182,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
     keepData: (pod, container) => keepContainerData({ ...known, dataDir }, pod, container),
     handlers: {
       ...transferHandlers(replicated, deps.clock),
+      'volumes.prove': (_, { caller }) => replicated.liveness.readFor(caller.worker?.name),
       ...archivesOf(known, replicated, nodeName),
       'archives.hold': ({ volumes: names }) => replicated.instants.hold(names),
       ...nfs.handlers,

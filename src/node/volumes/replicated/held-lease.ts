@@ -256,7 +256,8 @@ export class HeldLease {
 
   /** No pod gets a volume between the end of its writers and its release. */
   async abandon(stopWriters: (volume: string) => Promise<void>): Promise<void> {
-    if (!this.apply('kill')) return;
+    // After a release without an answer, a failed pool may let no renewal complete. So the release is sent again.
+    if (!this.apply('kill') && this.state !== 'releasing') return;
     try {
       await this.forEach(stopWriters);
       const final = abandonedAt(this.lease);
@@ -389,12 +390,9 @@ export class HeldLease {
     const change = changeOf(lease, terms);
     const canWait = change === 'progress' && clock.monotonicMs() - writtenMs < PROGRESS_MS;
     if (!terms.isQuiet || terms.isUnfenced !== this.isUnfenced || !(change === 'none' || canWait)) return false;
-    const proof = await liveness?.prove(this.group.name, Math.max(writtenMs, renewedMs + 1));
-    // A store that was restored from a backup can reuse a version.
-    const versionOf = (one: Lease | undefined) => `${one?.metadata.resourceVersion} ${one?.spec?.renewTime}`;
-    if (!proof?.lease || this.isOver || versionOf(proof.lease) !== versionOf(lease) || !needsChallenge(proof.lease))
-      return false;
-    await this.renewed(proof.askedMs);
+    const askedMs = await liveness?.prove(this.group.name, lease, Math.max(writtenMs, renewedMs + 1));
+    if (askedMs === undefined || this.isOver) return false;
+    await this.renewed(askedMs);
     return true;
   }
 

@@ -18,7 +18,7 @@ export interface LeaseSurveyorDeps extends Pick<HeldLeaseDeps, 'clock' | 'local'
   readonly hasMajority: () => boolean;
   /** Whether this node is the only registered peer. */
   readonly isAlone?: () => boolean;
-  readonly liveness?: Pick<Liveness, 'bootingMs' | 'heard' | 'look' | 'prove'>;
+  readonly liveness?: Pick<Liveness, 'bootingMs' | 'heard' | 'look' | 'lookFor' | 'prove'>;
 }
 
 /** A shorter time without a majority, such as an election, leaves a holder enough time to renew. */

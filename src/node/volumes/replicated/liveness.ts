@@ -6,17 +6,20 @@
  * challenge into it, and every later read shows that challenge, so the holder's right to write ends 8 s after it at the
  * latest.
  */
-import { waitAtMost } from '../../../base/at-most.js';
-import { withTimeout, type Clock } from '../../../base/clock.js';
-import { errorText, type Logger } from '../../../base/log.js';
+import { withTimeout } from '../../../base/clock.js';
+import { errorText } from '../../../base/log.js';
 import { isReady } from '../../../api/readiness.js';
 import { LEASES } from '../../../api/resource.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node } from '../../../api/types/core-v1.js';
+import { isWorkerNode } from '../../../api/workers/nodes.js';
 import type { Client } from '../../../client/client.js';
 import type { Informer } from '../../../client/informer.js';
 import { isAwayFor } from './copy-plan.js';
-import { LEASE_NAMESPACE, leaseNameOf } from './lease-plan.js';
+import { LEASE_NAMESPACE, needsChallenge, volumeOfLease } from './lease-plan.js';
+import { orAfter } from './patience.js';
+import { Refused, type CopyTransport } from './transfer.js';
+import { PROOF_MS, WorkerProofs, type Versions, type WorkerProofsDeps } from './worker-proofs.js';
 
 export interface MajorityView {
   /** It changes with the sequencer and with the members. */
@@ -27,26 +30,32 @@ export interface MajorityView {
   readonly confirmsReads: boolean;
 }
 
-export interface LivenessDeps {
+export interface LivenessDeps extends WorkerProofsDeps {
   readonly client: Pick<Client, 'list'>;
-  readonly clock: Clock;
-  readonly log: Logger;
   readonly nodes: Pick<Informer<Node>, 'get' | 'list' | 'hasSynced'>;
   /** Undefined without a majority, and on a worker. */
   readonly majorityView?: () => MajorityView | undefined;
-  /** Resolves if the node's release knows quiet Leases. */
-  readonly askProtocol: (node: string, signal: AbortSignal) => Promise<unknown>;
+  readonly transport: Pick<CopyTransport, 'askProof' | 'askProtocol'>;
+  /** The nodes that have the volume or a copy of it. */
+  readonly homesOf: (volume: string) => readonly string[];
 }
 
 interface Proof {
   readonly askedMs: number;
-  readonly leases: Promise<ReadonlyMap<string, Lease> | undefined>;
+  readonly versions: Promise<Versions | undefined>;
 }
+
+/** A store that was restored from a backup can reuse a `resourceVersion`. */
+const versionOf = (lease: Lease) =>
+  [lease.metadata.resourceVersion, lease.spec?.renewTime, needsChallenge(lease)].join();
 
 /** The volumes of a node share a proof of up to this age. */
 const SHARED_MS = 1_000;
-/** After this long, the holder renews by a write instead. */
-const PROOF_MS = 1_500;
+/**
+ * The peer that has read for a worker challenges it during this part of its silence. The wait for its Leases is then
+ * over by the time that its Node is not ready. A worker that has only turned to another peer answers once.
+ */
+const [SILENT_FROM_MS, SILENT_UNTIL_MS] = [10_000, 20_000];
 /** A node may have been rolled back to an earlier release since it was asked. */
 const ASK_AGAIN_MS = 60_000;
 const ASK_MS = 5_000;
@@ -59,6 +68,9 @@ const LONG_GONE_MS = 10 * 60_000;
 
 export class Liveness {
   private proof: Proof | undefined;
+  private readonly asWorker: WorkerProofs;
+  /** By worker, when this peer last read for it. */
+  private readonly servedMs = new Map<string, number>();
   private readonly protocols = new Map<string, { isKnown: boolean; askAtMs: number }>();
   /** The nodes that may have gone down together with this one. The wait for them begins with the first majority. */
   private awaited: Map<string, { untilMs: number | undefined; wasDown: boolean }> | undefined;
@@ -66,37 +78,64 @@ export class Liveness {
   constructor(
     private readonly deps: LivenessDeps,
     private readonly node: string,
-  ) {}
+  ) {
+    this.asWorker = new WorkerProofs(deps);
+  }
 
   /**
-   * Whether the Lease of a volume with these homes may be quiet. Nodes of earlier releases could not take it over, and
-   * the earliest ones do not confirm reads.
+   * Whether the Lease of a volume may be quiet. Nodes of earlier releases could not take it over, and the earliest ones
+   * do not confirm reads.
    */
-  mayBeQuiet(homes: readonly string[]): boolean {
+  mayBeQuiet(volume: string): boolean {
+    if (this.isWorker(this.node)) return this.asWorker.mayBeQuiet(volume);
     const view = this.deps.majorityView?.();
     // An election is no reason to change a Lease, but the proof then fails and a write follows.
     if (!view?.confirmsReads) return false;
     // A witness has no Node, and takes no calls.
-    const others = [...homes, ...view.members].filter((one) => one !== this.node && this.deps.nodes.get('', one));
+    const others = [...this.deps.homesOf(volume), ...view.members].filter(
+      (one) => one !== this.node && this.deps.nodes.get('', one),
+    );
     return others.map((one) => this.knowsProtocol(one)).every(Boolean);
   }
 
   /**
-   * Reads the volume's Lease so that the result has every change that was committed before `askedMs`, which is not
-   * before `sinceMs`. Undefined if that is not possible now. Never rejects.
+   * Resolves with a time, not before `sinceMs`, up to which no change of this Lease was committed. Undefined if that
+   * cannot be shown now. Never rejects.
    */
-  async prove(volume: string, sinceMs: number): Promise<{ askedMs: number; lease: Lease | undefined } | undefined> {
+  async prove(volume: string, lease: Lease, sinceMs: number): Promise<number | undefined> {
     const nowMs = this.deps.clock.monotonicMs();
-    if (!this.proof || this.proof.askedMs < Math.max(sinceMs, nowMs - SHARED_MS))
-      this.proof = { askedMs: nowMs, leases: this.readAll() };
-    const { askedMs, leases } = this.proof;
-    const read = await leases;
-    return read && { askedMs, lease: read.get(leaseNameOf(volume)) };
+    if (!this.proof || this.proof.askedMs < Math.max(sinceMs, nowMs - SHARED_MS)) {
+      const versions = this.isWorker(this.node) ? this.asWorker.read(volume) : this.readHeldBy(this.node);
+      this.proof = { askedMs: nowMs, versions: orAfter(this.deps.clock, versions, undefined, PROOF_MS) };
+    }
+    const { askedMs, versions } = this.proof;
+    return (await versions)?.get(volume) === versionOf(lease) ? askedMs : undefined;
+  }
+
+  /** Answers `volumes.prove`. No read is shared, because it must begin after the worker has asked. */
+  async readFor(worker: string | undefined): Promise<{ volume: string; version: string }[]> {
+    if (worker === undefined) throw new Refused('only a worker asks for a proof');
+    const versions = await this.readHeldBy(worker);
+    if (!versions) throw new Refused(`node ${this.node} cannot read in a majority`);
+    this.servedMs.set(worker, this.deps.clock.monotonicMs());
+    return [...versions].flatMap(([volume, version]) => (this.mayBeQuiet(volume) ? { volume, version } : []));
+  }
+
+  /** Whether a worker has just stopped asking this peer for proofs. */
+  hasFallenSilent(worker: string): boolean {
+    return this.deps.clock.monotonicMs() - (this.servedMs.get(worker) ?? Infinity) >= SILENT_FROM_MS;
+  }
+
+  /** A worker with quiet Leases makes no renewal that could be {@link heard}, so it is asked whether it is up. */
+  lookFor(holder: string): void {
+    if (this.awaited?.has(holder) && this.isWorker(holder) && this.knowsProtocol(holder)) this.heard(holder);
   }
 
   /** Must be called periodically. */
   look(): void {
     const { clock, majorityView, nodes } = this.deps;
+    for (const [worker, atMs] of this.servedMs)
+      if (clock.monotonicMs() - atMs >= SILENT_UNTIL_MS) this.servedMs.delete(worker);
     if (!this.awaited && nodes.hasSynced) {
       const recent = nodes.list().filter((one) => !isAwayFor(one, LONG_GONE_MS, clock.nowMs()));
       this.awaited = new Map(recent.map(({ metadata }) => [metadata.name, { untilMs: undefined, wasDown: false }]));
@@ -125,25 +164,30 @@ export class Liveness {
     return Math.max(0, (this.awaited?.get(node)?.untilMs ?? -Infinity) - this.deps.clock.monotonicMs());
   }
 
-  private async readAll(): Promise<ReadonlyMap<string, Lease> | undefined> {
-    const { client, clock, log, majorityView } = this.deps;
+  private isWorker(node: string): boolean {
+    return isWorkerNode(this.deps.nodes.get('', node));
+  }
+
+  private async readHeldBy(holder: string): Promise<Versions | undefined> {
+    const { client, log, majorityView } = this.deps;
     const before = majorityView?.();
     if (!before?.confirmsReads) return undefined;
-    let leases: ReadonlyMap<string, Lease> | undefined;
-    const read = async () => {
-      const { items } = await client.list(LEASES, { namespace: LEASE_NAMESPACE });
-      // A minority answers reads too.
-      if (majorityView?.()?.id === before.id) leases = new Map(items.map((one) => [one.metadata.name, one]));
-    };
-    await waitAtMost(clock, PROOF_MS, read()).catch((error: unknown) =>
-      log.debug('failed to read the volume leases', { error: errorText(error) }),
-    );
-    return leases;
+    const list = await client
+      .list(LEASES, { namespace: LEASE_NAMESPACE })
+      .catch((error: unknown) => log.debug('failed to read the volume leases', { error: errorText(error) }));
+    // A minority answers reads too.
+    if (!list || majorityView?.()?.id !== before.id) return undefined;
+    const versions = new Map<string, string>();
+    for (const lease of list.items) {
+      const volume = volumeOfLease(lease.metadata.name);
+      if (volume !== undefined && lease.spec?.holderIdentity === holder) versions.set(volume, versionOf(lease));
+    }
+    return versions;
   }
 
   /** The last answer. A node that is down keeps it. */
   private knowsProtocol(node: string): boolean {
-    const { askProtocol, clock, log, nodes } = this.deps;
+    const { clock, log, nodes, transport } = this.deps;
     const state = this.protocols.get(node) ?? { isKnown: false, askAtMs: -Infinity };
     // It may come back with another release.
     if (!isReady(nodes.get('', node))) state.askAtMs = -Infinity;
@@ -151,7 +195,7 @@ export class Liveness {
     for (const name of this.protocols.keys()) if (!nodes.get('', name)) this.protocols.delete(name);
     this.protocols.set(node, state);
     state.askAtMs = clock.monotonicMs() + ASK_AGAIN_MS;
-    withTimeout(clock, ASK_MS, (signal) => askProtocol(node, signal)).then(
+    withTimeout(clock, ASK_MS, (signal) => transport.askProtocol(node, signal)).then(
       () => (state.isKnown = true),
       (error: unknown) => {
         log.debug('a node does not answer for quiet volume leases', { node, error: errorText(error) });

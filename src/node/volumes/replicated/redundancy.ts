@@ -49,6 +49,8 @@ export interface RedundancyDeps {
   readonly replica: Pick<LocalReplica, 'setAsideDamaged'>;
   /** Whether there was a node of that name, and is none any more. */
   readonly isGone: (node: string) => boolean;
+  /** Kills the writers of a volume, and makes it read-only. */
+  readonly stopWriters: (volume: string) => Promise<void>;
   /** Sends SIGKILL to the writers of a volume. It does not touch the pool, nor wait for them to exit. */
   readonly killWriters: (volume: string) => Promise<void>;
 }
@@ -263,13 +265,15 @@ export class Redundancy implements Service {
 
   /** No final copy can be made here. If the pool recovers before another node takes over, nothing is lost. */
   private async abandon({ name, volume, state }: Holding): Promise<void> {
-    const { client, events, health, killWriters, leases, users } = this.deps;
+    const { client, events, health, killWriters, leases, stopWriters, users } = this.deps;
     const { failure } = health;
     if (!failure) return;
     // Schedulers of earlier releases do not read the reports.
     const metadata = { annotations: { [BEHIND]: [this.node, ...state.outdated].sort().join() } };
     await client.patch(PERSISTENTVOLUMES, '', name, 'merge', { metadata });
-    if (!(await leases.abandon(name, failure === 'is read-only' ? undefined : killWriters))) return;
+    // error-exempt: a btrfs that has turned read-only may fail reads too, and then cannot find the volume.
+    const stopOrKill = (one: string) => stopWriters(one).catch(() => killWriters(one));
+    if (!(await leases.abandon(name, failure === 'is read-only' ? stopOrKill : killWriters))) return;
     const text = `The volume pool of node ${this.node} ${failure}, so the volume moves to its copy on ${state.current.join(' or ')}. Writes that the copy lacks go to the trash of node ${this.node}.`;
     for (const one of leases.groupOf(name).volumes)
       warnClaim(events, this.deps.volumes.get('', one), 'VolumePoolFailed', text);

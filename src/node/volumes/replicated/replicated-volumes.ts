@@ -71,6 +71,7 @@ export class ReplicatedVolumes implements Receiver {
   readonly freezes: Freezes;
   readonly leases: WriteLeases;
   readonly replicator: Replication['replicator'];
+  readonly liveness: Replication['liveness'];
   readonly userSnapshots: UserSnapshots;
   readonly archives: ArchiveData;
   readonly instants: HeldInstants;
@@ -102,7 +103,7 @@ export class ReplicatedVolumes implements Receiver {
     this.disk = new PoolReplicaDisk({ ...deps, snapshots: () => this.snapshots() });
     this.transport = new CopyTransport(deps.calls);
     const classes = new Informer(deps, STORAGECLASSES);
-    const { services, informer, leases, replica, replicator } = createReplication(
+    const { services, informer, leases, liveness, replica, replicator } = createReplication(
       {
         ...deps,
         disk: this.disk,
@@ -124,6 +125,7 @@ export class ReplicatedVolumes implements Receiver {
       node,
     );
     [this.informer, this.leases, this.replica, this.replicator] = [informer, leases, replica, replicator];
+    this.liveness = liveness;
     this.services = [...services, classes];
     const has = (volume: string) => this.has(volume);
     const othersLease = (volume: string) => this.othersLease(volume);

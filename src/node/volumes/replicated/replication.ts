@@ -61,6 +61,7 @@ export interface Replication {
   readonly informer: Informer<Lease>;
   readonly leases: WriteLeases;
   readonly replica: LocalReplica;
+  readonly liveness: Pick<Liveness, 'readFor'>;
   /** The one of the services that stops first. */
   readonly lastCopies: Service;
   readonly replicator: Pick<Replicator, 'copyNow' | 'isCatchingUp' | 'undelivered'>;
@@ -106,19 +107,17 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
   }
 
   const homesOf = (name: string) => [volumes.get('', name) ?? []].flat().flatMap(nodesOfVolume);
-  const liveness = new Liveness(
-    { ...deps, askProtocol: (other, signal) => deps.transport.askProtocol(other, signal) },
-    node,
-  );
+  const liveness = new Liveness({ ...deps, homesOf }, node);
   const leases: WriteLeases = new WriteLeases(
     {
       ...deps,
       ...fencing(deps, node),
       liveness,
-      mayBeQuiet: (name) => liveness.mayBeQuiet(homesOf(name)),
+      mayBeQuiet: (name) => liveness.mayBeQuiet(name),
       isHolderLost: (name, lease) => {
         const holder = lease.spec?.holderIdentity;
-        if (!holder || holder === node || isReady(nodes.get('', holder))) return false;
+        if (!holder || holder === node) return false;
+        if (isReady(nodes.get('', holder))) return liveness.hasFallenSilent(holder);
         return homesOf(name).includes(node) && (!isUnfenced(lease) || isRemoved(holder));
       },
       wantedGroup: async (name) => replicator.wantedGroups(await deps.used())(name),
@@ -161,13 +160,13 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
   );
   const lost = lostVolumes({ ...deps, informer, leases, replica, local, health }, node);
   const redundancy = new Redundancy(
-    { ...deps, informer, leases, replica, health, users, conditions, replicator, isGone },
+    { ...deps, informer, leases, replica, health, users, conditions, replicator, isGone, stopWriters },
     node,
   );
   const moved = new MovedCopies({ ...deps, leases, replica }, node);
   const lastCopies = new LastCopies({ ...deps, leases, replicator }, node);
   const services = [leases, replicator, lost, redundancy, moved, pods, informer, lastCopies];
-  return { services, informer, leases, replica, replicator, lastCopies };
+  return { services, informer, leases, replica, replicator, lastCopies, liveness };
 }
 
 /** Connects the Leases to the guard, and to the Events of the claims. */

@@ -100,6 +100,12 @@ export class CopyTransport {
     await this.calls.call(node, 'volumes.protocol', {}, { signal });
   }
 
+  /** Resolves with the versions of the Leases that this worker may keep quiet, by volume. */
+  async askProof(peer: string, volume: string, signal: AbortSignal): Promise<Map<string, string>> {
+    const leases = await this.calls.call(peer, 'volumes.prove', { volume }, { signal });
+    return new Map(leases.map((one) => [one.volume, one.version]));
+  }
+
   async list(node: string, volume: string, signal: AbortSignal): Promise<SnapshotNumber[]> {
     const numbers = await this.calls.call(node, 'volumes.list', { volume }, { signal });
     return numbers.flatMap((text) => parseNumber(text) ?? []);

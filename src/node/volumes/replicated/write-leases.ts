@@ -43,7 +43,7 @@ import { orAfter } from './patience.js';
 import { newestOf, oldestOf, type SnapshotNumber } from './snapshot-number.js';
 
 export interface WriteLeasesDeps extends LeaseWriterDeps, HoldingsDeps {
-  /** Whether this node has a copy of the volume, and the Lease's holder is not ready. */
+  /** Whether the Lease's holder seems lost, and it is this node's task to challenge it. */
   readonly isHolderLost?: (volume: string, lease: Lease) => boolean;
   /** The volumes that belong in one group with this one, sorted. */
   readonly wantedGroup?: (volume: string) => Promise<readonly string[]>;
@@ -136,11 +136,12 @@ export class WriteLeases implements Service {
   }
 
   private checkUnheld(): void {
-    const { hasMajority, isHolderLost, leases } = this.deps;
+    const { hasMajority, isHolderLost, leases, liveness } = this.deps;
     for (const lease of leases.list()) {
       const volume = volumeOfLease(lease.metadata.name);
       if (volume === undefined || this.held.get(volume)?.isUsable) continue;
       if (recordNameOf(volume, this.holdings.cached) !== volume) continue;
+      liveness?.lookFor(lease.spec?.holderIdentity ?? '');
       if (lastHolderOf(lease) === this.node) this.holdings.follow(volume);
       // The wait for a quiet Lease begins when its holder is lost, not only when a pod asks for the volume.
       else if (isHolderLost?.(volume, lease) && hasMajority()) this.challenge(volume, lease);
@@ -306,7 +307,8 @@ export class WriteLeases implements Service {
     });
     if (!written) return false;
     await this.holdings.track({ ...group, lease: written }, { isTaken: true }).taken(askedMs);
-    for (const volume of isFailover ? volumes : []) {
+    // A user who has given the data up needs no warning.
+    for (const volume of isFailover && stateOf(lease) !== 'given-up' ? volumes : []) {
       if (left) onFailedOver?.(volume, last, left);
       else onRolledBack?.(volume, last);
     }

@@ -143,6 +143,7 @@ describe('the callers of node methods', function () {
     const own: MethodName[] = [
       ...OF_ANY_WORKER,
       ...([
+        'volumes.prove',
         'volumes.list',
         'volumes.read',
         'volumes.clone',

@@ -38,6 +38,11 @@ const framed = (path: string, json: string, data = '') => ({
 export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
   'kubelet.health': { parameters: {}, request: { line: 'GET /healthz' }, ...succeeds(200) },
   'volumes.protocol': { parameters: {}, request: { line: 'GET /skein/v1/volume-protocol' }, ...succeeds(200) },
+  'volumes.prove': {
+    parameters: { volume: 'data' },
+    request: { line: 'GET /skein/v1/volume-proofs/data' },
+    ...answers('[{"volume":"data","version":"7,2027-01-01T00:00:00.000000Z,true"}]'),
+  },
   'volumes.list': {
     parameters: { volume: 'data' },
     request: { line: 'GET /skein/v1/volumes/data' },
