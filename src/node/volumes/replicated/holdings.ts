@@ -5,8 +5,10 @@
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { errorText } from '../../../base/log.js';
 import { safeSuffix, type Random } from '../../../base/random.js';
+import { isForbidden } from '../../../api/errors.js';
 import { MAX_GROUP } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
+import { VolumeError } from '../volume-error.js';
 import { allEnded, GroupWriter, isSettled, unmirrored } from './group-writer.js';
 import { awaitsFollower, groupAt, isComplete, isSameGroup, takenSibling, type Group } from './groups.js';
 import { HeldLease, type HeldLeaseDeps } from './held-lease.js';
@@ -204,6 +206,11 @@ export class Holdings {
       if (this.held.has(volume)) continue;
       await this.withGroup(volume, async (group) => {
         if (!this.held.has(volume) && !(await this.adopt(group))) await this.endPaused(volume);
+      }).catch((error: unknown) => {
+        // A worker may read every Lease that it holds, but not that of a volume that has moved away.
+        const hasMoved = error instanceof VolumeError && isForbidden(error.cause) && !this.cached(volume);
+        if (!hasMoved) throw error;
+        return this.endPaused(volume);
       });
     }
   }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../../../src/base/log.js';
 import { seededRandom } from '../../../../../src/base/random.js';
-import { serviceUnavailable } from '../../../../../src/api/errors.js';
+import { forbidden, serviceUnavailable } from '../../../../../src/api/errors.js';
 import { LEASES } from '../../../../../src/api/resource.js';
 import type { Lease } from '../../../../../src/api/types/coordination-v1.js';
 import { Informer } from '../../../../../src/client/informer.js';
@@ -113,6 +113,13 @@ describe('the right to write to a volume', () => {
   it('is held by whoever gets it while it is being given back', async () => {
     await Promise.all([a.release('v', COPY), a.acquire('v')]);
     assert.equal(holder(), 'a');
+  });
+
+  it('is abandoned at the second try, without a renewal, if the first got no answer', async () => {
+    await a.record('v', { term: a.holding().get('v') ?? 0, count: 1 });
+    client.failNext({ verb: 'update', error: new Error('timeout') });
+    await assert.rejects(a.abandon('v'), /timeout/);
+    assert.deepEqual([await a.abandon('v'), holder()], [true, '']);
   });
 
   it('is asked for anew when nobody knows whether it was given back', async () => {
@@ -271,6 +278,12 @@ describe('the right to write to a volume', () => {
 
     it('kills them if its Lease was deleted', async () => {
       await client.delete(LEASES, LEASE_NAMESPACE, 'volume-v');
+      assert.deepEqual(await afterRestart(), { frozen: [], stopped: ['a'] });
+    });
+
+    it('kills them on a worker that may no longer read its Lease', async () => {
+      await client.delete(LEASES, LEASE_NAMESPACE, 'volume-v');
+      client.get = () => Promise.reject(forbidden(LEASES, 'volume-v', 'it is not for this node'));
       assert.deepEqual(await afterRestart(), { frozen: [], stopped: ['a'] });
     });
 
