@@ -1,4 +1,4 @@
-/** Every rule of the list of problems has a case in advice.test.ts, or is listed as untried. It needs no hosts. */
+/** Every rule of the list of problems has a case in advice.test.ts. It needs no hosts. */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,7 +7,6 @@ import { CONDITIONS, MAJORITY_LOST, NODE_DOWN } from '../../src/api/problems/mac
 import { RULES } from '../../src/api/problems/peer.js';
 import { ROOT } from '../e2e/harness/lab.js';
 import { SUITES } from './advice/suites.js';
-import { UNTRIED } from './advice/untried.js';
 
 /** The names in the tables, and those that the code spells out. */
 function allRules(): Set<string> {
@@ -25,11 +24,11 @@ function allRules(): Set<string> {
 }
 
 describe('the cases of the advice', () => {
-  it('cover exactly the rules that are not listed as untried', () => {
+  it('cover every rule', () => {
     const cases = Object.values(SUITES).flatMap((suite) => suite.cases);
     const tried = new Set(cases.flatMap(({ expect }) => Object.keys(expect)));
     const rules = allRules();
     console.log(`      ${cases.length} cases try ${tried.size} of ${rules.size} rules`);
-    assert.deepEqual([...tried, ...Object.values(UNTRIED).flat()].sort(), [...rules].sort());
+    assert.deepEqual([...tried].sort(), [...rules].sort());
   });
 });

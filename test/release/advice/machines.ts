@@ -93,21 +93,40 @@ export const paths: Suite = {
       fix: 'ip route del 10.100.0.0/24',
     },
     {
-      when: 'only TCP passes between two machines',
-      provoke: on(2, 'iptables -t raw -I PREROUTING -i eth0 -p udp -j DROP'),
+      when: "a machine's firewall drops all UDP",
+      // With a rule for eth0 alone, the pods' traffic goes through the agents' TCP connection.
+      provoke: on(2, 'iptables -t raw -I PREROUTING -p udp -j DROP'),
       expect: { PodsUnreachable: [/the pods of h2 are unreachable from h1/, /open the ports/] },
-      fix: on(2, 'iptables -t raw -D PREROUTING -i eth0 -p udp -j DROP'),
+      fix: on(2, 'iptables -t raw -D PREROUTING -p udp -j DROP'),
     },
     {
       when: 'a linked cluster is down',
       provoke: async (site) => {
         await site.cluster.agent(3).start();
-        const token = await site.until('a token', () => site.shell('skein link token home', 3));
-        await site.shell(`skein link add other ${token}`);
+        const token = await site.until('a token', () => site.shell('skein link token home --share shop', 3));
+        await site.shell(`skein link add other ${token} --share shop`);
         await site.cluster.agent(3).kill();
       },
       expect: { FederationDegraded: [/link other has been silent/, /`skein status` in both/] },
       fix: inTurn(on(3, '! printed skein'), ({ cluster }) => cluster.agent(3).start()),
+    },
+    {
+      when: 'the home of a protected namespace is lost',
+      provoke: inTurn(
+        on(
+          3,
+          `kubectl create namespace shop; skein protect shop --standby home
+          kubectl wait protection/shop --for condition=StandbyReady --timeout 3m`,
+        ),
+        ({ cluster }) => cluster.agent(3).kill(),
+      ),
+      expect: { NamespaceFailedOver: [/shop failed over to this cluster/, /`skein status` in both.*dismiss/] },
+      fix: inTurn(
+        ({ cluster }) => cluster.agent(3).start(),
+        'kubectl wait protection/shop --for condition=StandbyReady --timeout 3m',
+        on(3, 'printed skein | grep shop'),
+        'printed skein | grep shop; printed kubectl',
+      ),
     },
     {
       when: 'a removed machine is switched on',
@@ -121,7 +140,7 @@ export const paths: Suite = {
     {
       when: 'keys are being rotated',
       provoke: inTurn(
-        'skein link remove other',
+        'skein unprotect shop; skein link remove other',
         ({ cluster }) => cluster.agent(3).stop(),
         'skein rotate --yes --no-wait --grace 10s',
       ),

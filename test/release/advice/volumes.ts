@@ -128,5 +128,37 @@ export const volumes: Suite = {
       },
       fix: inTurn(`${GIVE_UP}; kubectl cordon h1; ${START}`, has('second'), 'kubectl uncordon h1', DISMISS),
     },
+    {
+      when: "a machine's disk is replaced by an empty one",
+      provoke: inTurn(write('fourth'), whileOff(`rm ${VOLUMES}/pool.img`)),
+      expect: {
+        VolumeDataMissing: [/h2 had volume .* last, but its data is not there/, /Do what the claim's last Event says/],
+      },
+      fix: inTurn(`${GIVE_UP}; kubectl delete pod app-0`, has('fourth'), DISMISS),
+    },
+    {
+      when: 'the disk below a sparse pool is full',
+      provoke: inTurn(
+        (site) => site.until('a copy on h2', () => site.shell(`find ${VOLUMES}/btrfs -name fourth`, 2)),
+        'kubectl cordon h1; kubectl delete pod app-0',
+        write('fifth'),
+        'kubectl uncordon h1',
+        on(2, `! dd if=/dev/zero of=${VOLUMES}/ballast bs=1M`),
+        // The pool fails when it needs a block for its own structures that the file does not have yet.
+        on(2, `cd ${VOLUMES}/btrfs; while mkdir $((++n)) && touch $n/{1..2000}; do sync -f . || :; done 2>/dev/null`),
+      ),
+      expect: {
+        VolumePoolReadOnly: [/h2 has a read-only volume pool.*has 0 MiB free/, /Free space on its disk/],
+        VolumePoolFailed: [/pool of node h2 is read-only.*copy on h1/, /Check the disk/],
+        VolumeFailedOver: [/default\/app.*h2 keeps those writes in its volume trash/, /last writes/],
+      },
+      fix: inTurn(
+        has('fifth'),
+        on(2, `rm ${VOLUMES}/ballast`),
+        write('sixth'),
+        (site) => site.until('a copy on h2', () => site.shell(`find ${VOLUMES}/btrfs -name sixth`, 2)),
+        `${DISMISS}; kubectl delete event --field-selector reason=VolumeSetAside`,
+      ),
+    },
   ],
 };

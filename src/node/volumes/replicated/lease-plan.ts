@@ -401,7 +401,11 @@ export function releasedMirror(own: Lease, record: Lease, others: string): Lease
 export function leftBehind(lease: Lease, node: string): string {
   const last = lastHolderOf(lease) ?? '';
   const writes = writesSince(last, copiedAtOf(lease).get(node), isUnchanged(lease));
+  const text = `Node ${node} continues from its copy, without ${writes}.`;
+  if (stateOf(lease) === 'given-up') return `${text} The data of node ${last} was given up.`;
+  if (stateOf(lease) === 'incomplete')
+    return `${text} Node ${last} keeps those writes in its volume trash, if its pool works again.`;
   const at = rfc3339(silentSinceOf(lease) || renewedAtOf(lease) || 0);
   const seen = `Node ${last} ${isChallenged(lease) ? 'was found silent' : 'last renewed its Lease'} at ${at}`;
-  return `Node ${node} continues from its copy, without ${writes}. ${seen}, and moves those writes to its volume trash when it is back.`;
+  return `${text} ${seen}, and moves those writes to its volume trash when it is back.`;
 }
