@@ -93,6 +93,13 @@ for (const volumes of [['data'], ['wal', 'data']]) {
         assert.deepEqual([world.writer, world.tally.get('frozen')], [a, undefined]);
       });
 
+      it('gets only a few reads at a time from a peer, and only of its own Leases', async () => {
+        const reads = Promise.allSettled(Array.from({ length: 50 }, () => b.agent!.liveness.readFor('other')));
+        await world.clock.run(2_000);
+        const answers = (await reads).flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
+        assert.deepEqual(answers, [[], [], [], []]);
+      });
+
       it('is renewed by writes while a peer has an earlier release', async () => {
         const unknown = () => Promise.reject(new Error('not found'));
         Object.assign(c.agent?.handlers ?? {}, { 'volumes.protocol': unknown, 'volumes.prove': unknown });

@@ -70,6 +70,8 @@ export interface NodeMethod {
   };
   /** The call neither reuses a connection nor leaves one open. */
   readonly ownConnection?: true;
+  /** The call repeats every few seconds, so its connection stays open. It fails if that has just been closed. */
+  readonly keepsConnection?: true;
 }
 
 export const MAX_JSON_BYTES = 64 * 1024;

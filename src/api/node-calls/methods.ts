@@ -77,6 +77,7 @@ export const NODE_METHODS = {
     route: 'GET /skein/v1/volume-proofs/{volume}',
     parameters: { volume: name },
     result: { json: listOf(record({ volume: name, version: text })) },
+    keepsConnection: true,
     maxBytes: MIB,
   },
   /** Lists the numbers of the complete snapshots of a volume. */

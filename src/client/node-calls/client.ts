@@ -2,7 +2,7 @@
  * The client of all node methods. It owns the connection, the deadlines, backpressure and the decoding of errors. It
  * never retries.
  */
-import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http';
+import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http';
 import { finished, type Readable } from 'node:stream';
 import { MAX_JSON_BYTES, type NodeMethod } from '../../api/node-calls/method.js';
 import type { MethodName } from '../../api/node-calls/methods.js';
@@ -20,6 +20,7 @@ export class NodeClient implements NodeCalls {
   constructor(
     private readonly clock: Pick<Clock, 'timer'>,
     private readonly connect: Connect,
+    private readonly pool?: Agent,
   ) {}
 
   async call<Name extends MethodName>(
@@ -50,7 +51,7 @@ export class NodeClient implements NodeCalls {
   }
 
   private send(node: string, name: MethodName, values: Values, { data, onSent, signal }: CallOptions): ClientRequest {
-    const { body, headers, deadline, ownConnection } = methodNamed(name);
+    const { body, headers, deadline, ownConnection, keepsConnection } = methodNamed(name);
     const json = body === 'json' || body === 'framed' ? Buffer.from(JSON.stringify(values)) : undefined;
     const request = this.connect(node, {
       ...requestLineOf(name, values),
@@ -58,6 +59,7 @@ export class NodeClient implements NodeCalls {
       timeout: deadline.silenceMs,
       ...(signal && { signal }),
       ...(ownConnection && { agent: false }),
+      ...(keepsConnection && { agent: this.pool }),
     });
     if (!data) return request.end(json);
     if (json) request.write(json);

@@ -5,6 +5,7 @@
  * machine here: two homes can both have a 192.168.1.10. Such a node is reached at its address in the pod network,
  * through the tunnel. Either way TLS verifies which node answered.
  */
+import { Agent } from 'node:https';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import type { Cancel } from '../../base/clock.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
@@ -21,24 +22,28 @@ export interface NodeAddressesDeps {
 }
 
 const NODE_USER = 'system:node:';
+/** A node's server closes an idle connection after 5 s. */
+const IDLE_MS = 4_000;
 
 /**
  * Options of a TLS client. The server name also keeps pooled connections and sessions of two nodes with one address
  * apart.
  */
-export function verifiedAs(node: string) {
-  return {
-    servername: node,
-    checkServerIdentity(host: string, certificate: PeerCertificate): Error | undefined {
-      // A certificate also lists its machine's host name, which may be another node's name.
-      const holder: unknown = certificate.subject?.CN ?? '';
-      if (typeof holder !== 'string') return new Error('the certificate has several common names');
-      if (!holder.startsWith(NODE_USER)) return checkServerIdentity(host, certificate);
-      if (holder === NODE_USER + node) return undefined;
-      return new Error(`node ${holder.slice(NODE_USER.length)} answers at this address, not ${node}`);
-    },
-  };
+export const verifiedAs = (node: string) => ({ servername: node, checkServerIdentity: checkNode });
+
+/** TLS passes the server name as `node`. */
+function checkNode(node: string, certificate: PeerCertificate): Error | undefined {
+  // A certificate also lists its machine's host name, which may be another node's name.
+  const holder: unknown = certificate.subject?.CN ?? '';
+  if (typeof holder !== 'string') return new Error('the certificate has several common names');
+  if (!holder.startsWith(NODE_USER)) return checkServerIdentity(node, certificate);
+  if (holder === NODE_USER + node) return undefined;
+  return new Error(`node ${holder.slice(NODE_USER.length)} answers at this address, not ${node}`);
 }
+
+/** Newer versions of Node.js keep a connection open only if its agent has the same check as the request. */
+export const nodeConnectionPool = (): Agent =>
+  new Agent({ keepAlive: true, timeout: IDLE_MS, checkServerIdentity: checkNode });
 
 export const usesTunnel = ({ path }: PathStatus): boolean =>
   path === 'wireguard' || path === 'relay' || path === 'stream';

@@ -7,8 +7,8 @@ import { internalIp } from '../../node/network/peers.js';
 import type { MembershipView } from '../../p2p/membership-view.js';
 import { attributesOf } from '../liveness.js';
 import type { NodeCalls } from '../../client/node-calls/calls.js';
-import { NodeClient } from '../../client/node-calls/client.js';
-import { verifiedAs, type NodeAddresses } from './node-addresses.js';
+import { NodeClient, type Connect } from '../../client/node-calls/client.js';
+import { nodeConnectionPool, verifiedAs, type NodeAddresses } from './node-addresses.js';
 
 export type ServerOptions = RequestOptions & { readonly host: string; readonly port: number };
 
@@ -24,11 +24,12 @@ export class NodeServers {
   readonly calls: NodeCalls;
 
   constructor(private readonly deps: NodeServersDeps) {
-    this.calls = new NodeClient(deps.clock, (node, options) => {
+    const connect: Connect = (node, options) => {
       const server = this.kubelet(node);
       if (!server) throw new Error(`no address is known for node ${node}`);
       return request({ ...server, ...options });
-    });
+    };
+    this.calls = new NodeClient(deps.clock, connect, nodeConnectionPool());
   }
 
   /** Returns connection options with this peer's certificate, or undefined when no address is known. */

@@ -235,6 +235,8 @@ export class HeldLease {
     return this.inTurn(async () => {
       // A copy has a later term, so the Lease must be renewed with a higher one before it is released.
       if (this.isOver || (final && final.term < this.wantedTerm)) return;
+      // If a renewal has completed since the writers were killed, a pod may have got the volume.
+      if (incomplete && this.state !== 'fencing' && this.state !== 'releasing') return;
       const isFirstTry = this.apply('release');
       this.writtenMs = undefined;
       try {

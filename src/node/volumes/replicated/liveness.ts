@@ -56,6 +56,7 @@ const SHARED_MS = 1_000;
  * over by the time that its Node is not ready. A worker that has only turned to another peer answers once.
  */
 const [SILENT_FROM_MS, SILENT_UNTIL_MS] = [10_000, 20_000];
+const MAX_READS_PER_WORKER = 4;
 /** A node may have been rolled back to an earlier release since it was asked. */
 const ASK_AGAIN_MS = 60_000;
 const ASK_MS = 5_000;
@@ -71,6 +72,7 @@ export class Liveness {
   private readonly asWorker: WorkerProofs;
   /** By worker, when this peer last read for it. */
   private readonly servedMs = new Map<string, number>();
+  private readonly reads = new Set<{ readonly worker: string }>();
   private readonly protocols = new Map<string, { isKnown: boolean; askAtMs: number }>();
   /** The nodes that may have gone down together with this one. The wait for them begins with the first majority. */
   private awaited: Map<string, { untilMs: number | undefined; wasDown: boolean }> | undefined;
@@ -115,7 +117,11 @@ export class Liveness {
   /** Answers `volumes.prove`. No read is shared, because it must begin after the worker has asked. */
   async readFor(worker: string | undefined): Promise<{ volume: string; version: string }[]> {
     if (worker === undefined) throw new Refused('only a worker asks for a proof');
-    const versions = await this.readHeldBy(worker);
+    if ([...this.reads].filter((one) => one.worker === worker).length >= MAX_READS_PER_WORKER)
+      throw new Refused(`${worker} is waiting for ${MAX_READS_PER_WORKER} proofs already`);
+    const read = { worker };
+    this.reads.add(read);
+    const versions = await this.readHeldBy(worker).finally(() => this.reads.delete(read));
     if (!versions) throw new Refused(`node ${this.node} cannot read in a majority`);
     this.servedMs.set(worker, this.deps.clock.monotonicMs());
     return [...versions].flatMap(([volume, version]) => (this.mayBeQuiet(volume) ? { volume, version } : []));
@@ -128,7 +134,8 @@ export class Liveness {
 
   /** A worker with quiet Leases makes no renewal that could be {@link heard}, so it is asked whether it is up. */
   lookFor(holder: string): void {
-    if (this.awaited?.has(holder) && this.isWorker(holder) && this.knowsProtocol(holder)) this.heard(holder);
+    const isAwaited = this.awaited?.get(holder)?.untilMs !== undefined;
+    if (isAwaited && this.isWorker(holder) && this.knowsProtocol(holder)) this.heard(holder);
   }
 
   /** Must be called periodically. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { Agent, createServer, get } from 'node:https';
+import { createServer, get } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import type { Node } from '../../../../src/api/types/core-v1.js';
@@ -8,7 +8,7 @@ import type { EndpointSlice } from '../../../../src/api/types/discovery-v1.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { systemRandom } from '../../../../src/base/random.js';
-import { NodeAddresses, verifiedAs } from '../../../../src/cluster/network/node-addresses.js';
+import { NodeAddresses, nodeConnectionPool, verifiedAs } from '../../../../src/cluster/network/node-addresses.js';
 import { serviceEndpointOf } from '../../../../src/cluster/network/path-summary.js';
 import { PortForwarder } from '../../../../src/cluster/network/port-forwarder.js';
 import { readyEndpoint } from '../../../../src/control/apiserver/proxy/service-resolver.js';
@@ -109,7 +109,7 @@ describe("a connection to a node's server", () => {
     const server = createServer({ cert: certPem, key: keyPem }, (_request, response) => response.end('home'));
     await once(server.listen(0, '127.0.0.1'), 'listening');
     ({ port } = server.address() as AddressInfo);
-    const agent = new Agent({ keepAlive: true });
+    const agent = nodeConnectionPool();
     cleanups.push(
       () => agent.destroy(),
       () => server.close(),
