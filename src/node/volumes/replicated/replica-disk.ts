@@ -99,6 +99,8 @@ export class PoolReplicaDisk implements ReplicaDisk {
     // A pool with nothing to write is left alone. Another process waits, because a thread that hangs would keep this
     // agent from exiting.
     if (writes) await command.run('sync', ['-f', pool.mount], { timeoutMs: PROBE_MS }).catch(note);
+    // A frozen file system has nothing to sync. This waits for write access, and then fails without a write.
+    await command.run('rmdir', [join(pool.mount, '.skein-never-created')], { timeoutMs: PROBE_MS }).catch(note);
   }
 
   async lineageOf(volume: string): Promise<Lineage> {
