@@ -8,7 +8,7 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorText } from '../../base/log.js';
-import { hasIdentity, nodeOf, WORKER_FILE } from '../../security/ca/has-identity.js';
+import { hasIdentity, nodeOf, WITNESS_FILE, WORKER_FILE } from '../../security/ca/has-identity.js';
 import { JoinError, parseToken, type JoinErrorCode } from '../../security/ca/token.js';
 import type { WorkerJoinSettings } from './machine/enrol.js';
 
@@ -100,6 +100,9 @@ export async function takeRole<Config extends RoleSettings>(
 
   const token = isWorkerToken(config.join) ? config.join : undefined;
   if (!isEnrolled()) {
+    // A peer would found a new cluster on the witness's store.
+    if (config.join === undefined && existsSync(join(dataDir, WITNESS_FILE)))
+      return { isWorker: false, config: { ...config, witness: true } };
     if (token !== undefined) await enrol(token);
     return { isWorker: token !== undefined, config };
   }
