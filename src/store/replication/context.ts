@@ -11,7 +11,7 @@ import { CONFLICT_LIMITS, type ConflictLimits, type MergeReport } from './confli
 import type { Message } from './messages.js';
 import type { ReplicaState } from './replica-state.js';
 import type { ReplicaStorage } from './storage.js';
-import type { AckPolicy } from './view.js';
+import type { AckPolicy } from './quorum.js';
 
 /** What a replica needs of the network; made of a transport and a membership by the agent. */
 export interface PeerNetwork {

@@ -18,11 +18,12 @@ import { DiskDelay } from './disk-delay.js';
 import { Hold } from './hold.js';
 import type { LeaderTerm } from './leader-term.js';
 import { Lineage } from './lineage.js';
-import { holdsMajority, MAJORITY_SETTLE_MS, REGISTRY_KEY, registryOf } from './peer-registry.js';
+import { MAJORITY_SETTLE_MS, REGISTRY_KEY, registryOf } from './peer-registry.js';
+import { acknowledgersOf, holdsMajority } from './quorum.js';
 import { READ_LEASE_MS } from './read-lease.js';
 import { isRevoked } from './revoked-peer.js';
 import { majorityRtt } from './placement.js';
-import { acknowledgers, type Component, type PeerState, type RoleHolder, type View } from './view.js';
+import type { Component, PeerState, RoleHolder, View } from './view.js';
 import { commonUntil } from './watermark.js';
 
 export type ReplicaMode = 'idle' | 'candidate' | 'leading' | 'following';
@@ -96,7 +97,7 @@ export class ElectionState {
   ) {
     this.diskDelay = new DiskDelay(context.clock);
     this.contacts = new ContactNotes(context);
-    this.hold = new Hold(context);
+    this.hold = new Hold(context, (error) => this.fail(error));
     this.lineage = new Lineage(context.state);
   }
 
@@ -178,6 +179,7 @@ export class ElectionState {
     const { view, hold, context } = this;
     hold.observe(view, this.term?.registry);
     const isHolding = !view && !hold.permits(context.alive());
+    if (isHolding) hold.noteHeld();
     if (isHolding === this.isHolding) return;
     this.isHolding = isHolding;
     this.hasHeld ||= isHolding;
@@ -222,9 +224,8 @@ export class ElectionState {
   get majorityRttMs(): number | undefined {
     const { view, context } = this;
     if (!view || context.isWitness(context.self)) return undefined;
-    const others = acknowledgers(view.voters, (peer) => context.isWitness(peer)).filter(
-      (peer) => peer !== context.self,
-    );
+    const { peers } = acknowledgersOf(view.voters, (peer) => context.isWitness(peer), 'majority');
+    const others = peers.filter((peer) => peer !== context.self);
     return majorityRtt(others.map((peer) => context.rttMs?.(peer)));
   }
 

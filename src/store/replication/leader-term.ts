@@ -22,7 +22,6 @@ import type { Hold } from './hold.js';
 import type { Lineage } from './lineage.js';
 import { LogWriter } from './log-writer.js';
 import {
-  holdsMajority,
   isSettled,
   nextRegistry,
   REGISTRY_KEY,
@@ -30,12 +29,12 @@ import {
   type PeerRegistry,
   type MajorityStanding,
 } from './peer-registry.js';
-import { isQuorum, reachedByQuorum } from './quorum.js';
+import { commitIndex, holdsMajority, isQuorum, majorityOf, quorumOf, reachedBy } from './quorum.js';
 import { ReadLease } from './read-lease.js';
 import { isRevoked } from './revoked-peer.js';
 import { TermEnded, Waiters } from './waiters.js';
 import { watermark, WATERMARK_KEY, WATERMARK_OBJECT } from './watermark.js';
-import { acknowledgers, assignRoles, quorum, type PeerState, type RoleHolder, type View } from './view.js';
+import { assignRoles, type PeerState, type RoleHolder, type View } from './view.js';
 
 /**
  * The minimum number of revisions skipped when a registered peer cannot be asked what it has, because its log may have
@@ -201,7 +200,7 @@ export class LeaderTerm {
   private confirmedRound(roundOf: (peer: string) => number): number {
     const { strict, voters } = this.current;
     if (!strict) return Infinity;
-    return reachedByQuorum(this.registry, (peer) => {
+    return reachedBy(quorumOf(this.registry), (peer) => {
       if (!voters.includes(peer)) return 0;
       const state = this.memory.peerStates.get(peer);
       // A peer of an older build cannot be asked.
@@ -222,9 +221,7 @@ export class LeaderTerm {
 
   /** The revision up to which the log is on the disks of a majority of the registered peers. */
   private get majorityRevision(): Revision {
-    const peers = this.registry?.peers ?? [];
-    const onDisk = peers.map(({ id }) => this.persistedBy(id)).toSorted((a, b) => b - a);
-    return onDisk[Math.floor(peers.length / 2)] ?? 0;
+    return reachedBy(majorityOf(this.registry), (peer) => this.persistedBy(peer));
   }
 
   private persistedBy(peer: string): Revision {
@@ -429,11 +426,15 @@ export class LeaderTerm {
   private advance(): void {
     if (this.over) return;
     const { state, options } = this.context;
-    const counted = acknowledgers(this.current.voters, (peer) => this.context.isWitness(peer));
-    const onDisk = counted.map((peer) => this.persistedBy(peer)).toSorted((a, b) => b - a);
-    const stored = onDisk[quorum(onDisk.length, options.ack) - 1] ?? 0;
-    // Most acknowledgements commit nothing, and need no count of the registered peers.
-    const revision = stored > state.applied.revision ? Math.min(stored, this.commitLimit) : stored;
+    const revision = commitIndex({
+      registry: this.registry,
+      view: this.current,
+      ack: options.ack,
+      termStart: this.termStartRevision,
+      isMerging: this.mergedUpTo > state.applied.revision,
+      isWitness: (peer) => this.context.isWitness(peer),
+      persistedBy: (peer) => this.persistedBy(peer),
+    });
     this.settleMajorityWaiters();
     this.tendRegistry();
     if (revision <= state.applied.revision) return;
@@ -443,15 +444,6 @@ export class LeaderTerm {
     this.writer.flushWhenBatchIsFull();
     if (!this.writer.isGathering) this.feeds.tell(revision);
     this.waiters.acknowledge(revision);
-  }
-
-  private get commitLimit(): Revision {
-    if (!this.current.strict) return Infinity;
-    // The members that would complete the quorum can vote only after their merge is committed.
-    if (this.mergedUpTo > this.context.state.applied.revision && this.lacksVoters) return Infinity;
-    const revision = reachedByQuorum(this.registry, (peer) => this.persistedBy(peer));
-    // Entries of earlier terms are safe only behind one of this term (Ongaro, 3.6.2).
-    return revision >= this.termStartRevision ? revision : 0;
   }
 
   /** A write that a merge committed along with its own is answered only once the voters are a quorum again. */
