@@ -54,7 +54,7 @@ export async function answerConflicts(deps: ConflictsDeps, url: URL, start?: Nam
   return { items: items.toReversed() };
 }
 
-function shown({ mergedAtMs, parts, conflict }: MergeConflict) {
+function shown({ mergedAtMs, parts, conflict, setAside }: MergeConflict) {
   const value = ({ side, atMs, ...rest }: ConflictValue) => ({
     ...rest,
     ...(atMs === undefined ? {} : { time: rfc3339(atMs) }),
@@ -62,5 +62,11 @@ function shown({ mergedAtMs, parts, conflict }: MergeConflict) {
     part: side === 'both' ? [] : parts[side],
   });
   const { path, kept, dropped } = conflict;
-  return { field: path, kept: value(kept), dropped: dropped.map(value), merged: rfc3339(mergedAtMs) };
+  return {
+    field: path,
+    kept: value(kept),
+    dropped: dropped.map(value),
+    merged: rfc3339(mergedAtMs),
+    ...(setAside && { setAside }),
+  };
 }

@@ -83,6 +83,16 @@ describe('a group without a majority', function () {
     assert.equal(await timing(stage, peer), 'after the hold');
   });
 
+  it('goes on alone after all if it is started in safe mode', async () => {
+    const stage = await Stage.of(2, 1, 0, { settings: { cancelsLeaving: true } });
+    const peer = stage.peer(1);
+    await stage.cluster.until(peer.replica.expectRemoval());
+    cutOff(stage, [peer]);
+    peer.crash();
+    await stage.cluster.until(peer.start());
+    assert.equal(await timing(stage, peer), 'after the hold');
+  });
+
   it('starts counting again after a pause of its own', async () => {
     const stage = await Stage.of(3, 1);
     const peer = stage.peer(2);

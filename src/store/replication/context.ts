@@ -79,6 +79,8 @@ export interface ReplicaOptions {
   readonly handoverPauseMs: number;
   /** How long a group without a quorum holds requests before it goes on alone, in milliseconds. */
   readonly holdMs: number;
+  /** A peer that expected its removal in an earlier run stops expecting it, and so may go on alone again. */
+  readonly cancelsLeaving?: boolean;
   /** How long a request waits for a sequencer and its answer, in milliseconds. A hold adds `holdMs`. */
   readonly requestMs: number;
   /** How long requests still wait for a sequencer to appear once this peer is about to end, in milliseconds. */

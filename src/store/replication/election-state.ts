@@ -12,7 +12,7 @@
 import { compareEpochs, NO_EPOCH, sameEpoch, type Epoch } from '../log-entry.js';
 import { laterStamp, NO_STAMP, type Stamp } from '../stamp.js';
 import { CaughtUp } from './caught-up.js';
-import { ContactNotes } from './contact-notes.js';
+import { commonUntil, ContactNotes } from './contact-notes.js';
 import type { ReplicaContext } from './context.js';
 import { DiskDelay } from './disk-delay.js';
 import { Hold } from './hold.js';
@@ -24,7 +24,6 @@ import { READ_LEASE_MS } from './read-lease.js';
 import { isRevoked } from './revoked-peer.js';
 import { majorityRtt } from './placement.js';
 import type { Component, PeerState, RoleHolder, View } from './view.js';
-import { commonUntil } from './watermark.js';
 
 export type ReplicaMode = 'idle' | 'candidate' | 'leading' | 'following';
 

@@ -26,8 +26,10 @@ export class Hold {
 
   start(): void {
     const { leaving, peers } = this.context.storage.current;
-    if (leaving) {
-      this.context.log.warn('this peer was being demoted: it serves requests only with a majority');
+    if (leaving && !this.context.options.cancelsLeaving) {
+      this.context.log.warn(
+        'this peer was being demoted: it serves requests only with a majority, or with --safe-mode',
+      );
       this.apply('removal-expected');
     } else this.apply(isQuorum(this.registry, peers) ? 'no-view' : 'minority');
   }

@@ -14,7 +14,7 @@ import { sameEpoch, type Epoch, type LoggedReply, type Position } from '../log-e
 import type { Revision } from '../object-store.js';
 import type { ObjectRecord } from '../record.js';
 import { withSeen, type SeenWrites } from '../seen-writes.js';
-import { CONFLICT_KIND, ConflictLog, isTold, type MergeReport } from './conflict-log.js';
+import { CONFLICT_KIND, ConflictLog, isTold, type ConflictLimits, type MergeReport } from './conflict-log.js';
 import type { ReplicaContext } from './context.js';
 import { Executions, type Answer } from './executions.js';
 import { Feeds, type FeedEvents } from './feeds.js';
@@ -33,7 +33,7 @@ import { commitIndex, holdsMajority, isQuorum, majorityOf, quorumOf, reachedBy }
 import { ReadLease } from './read-lease.js';
 import { isRevoked } from './revoked-peer.js';
 import { TermEnded, Waiters } from './waiters.js';
-import { watermark, WATERMARK_KEY, WATERMARK_OBJECT } from './watermark.js';
+import { TombstoneCollector } from './tombstone-collector.js';
 import { assignRoles, type PeerState, type RoleHolder, type View } from './view.js';
 
 /**
@@ -76,6 +76,7 @@ export class LeaderTerm {
   /** The registry that needed no next step when it was last checked, under the view at that time. */
   private tended: PeerRegistry | undefined;
   private readonly conflicts: ConflictLog;
+  private readonly collector: TombstoneCollector;
   private stood: MajorityStanding | undefined;
   private over = false;
   /** During a handover: writes are sent back, and their peers try again. */
@@ -111,6 +112,7 @@ export class LeaderTerm {
       byMajority: (revision) => this.byMajority(revision),
     });
     this.conflicts = new ConflictLog(context.options.conflicts);
+    this.collector = new TombstoneCollector(context.state, this.writer, (peer) => this.persistedBy(peer));
     this.feeds = new Feeds(context, epoch, () => this.current, {
       onDiverged: (peer) => events.onDiverged(peer),
       onSyncVoid: (peer) => events.onSyncVoid(peer),
@@ -233,14 +235,6 @@ export class LeaderTerm {
     this.waiters.settleMajority(this.majorityRevision, !holdsMajority(this.registry, this.current.voters));
   }
 
-  private moveWatermark(): void {
-    const isPeerAway = this.registry?.peers.some(({ id }) => !this.current.voters.includes(id)) ?? true;
-    const upTo = this.isPending(WATERMARK_KEY) ? undefined : this.context.state.nextWatermark(isPeerAway);
-    if (!upTo) return;
-    this.writer.put(WATERMARK_OBJECT, watermark(upTo));
-    this.writer.flush();
-  }
-
   /** Level-triggered: writes the next step of the registry, if there is one. */
   private tendRegistry(): void {
     if (!this.over && this.termStartRevision > 0 && this.writeRegistry()) this.writer.flush();
@@ -305,6 +299,11 @@ export class LeaderTerm {
     const { seen } = this.context.state;
     if (withSeen(seen, theirs) !== seen) this.writer.writeSeen(theirs);
     return this.merge([], replies);
+  }
+
+  /** See {@link ConflictLog.roomToSetAside}. */
+  roomToSetAside(): ConflictLimits {
+    return this.conflicts.roomToSetAside(this.writer.transaction());
   }
 
   private note(reports: readonly MergeReport[]): void {
@@ -405,7 +404,7 @@ export class LeaderTerm {
    * nothing, too.
    */
   tick(all: boolean): void {
-    this.moveWatermark();
+    this.collector.tick(this.current, this.registry);
     this.executions.expire();
     // A peer may have come back with another build before it was missed.
     this.tended = undefined;
