@@ -22,17 +22,17 @@ export interface Mutation {
 }
 
 export const MUTATIONS: Readonly<Record<string, Mutation>> = {
-  /** A peer returns after weeks, and its deleted claim is merged with a new one of the same name. */
+  /** A peer returns after weeks, and its deleted object is merged with a new one of the same name. */
   'forgotten-deletions': {
     file: 'src/store/crdt/incarnations.ts',
     edits: [['  if (forgotten) {', '  if (forgotten) return plain();\n  if (forgotten) {']],
-    foundBy: { test: 'test/simulation/incarnations.test.ts', title: 'under a name whose deletion is forgotten' },
+    foundBy: { test: 'test/simulation/forgotten.test.ts', title: 'of its name that p2 created later' },
   },
   /** Only the checkpoint says what a side has applied, so an object from just before a partition comes back. */
   'no-version-vector': {
     file: 'src/store/seen-writes.ts',
     edits: [['first <= stamp && stamp <= last', 'false']],
-    foundBy: { test: 'test/simulation/forgotten.test.ts', title: 'written just before the cut' },
+    foundBy: { test: 'test/simulation/forgotten.test.ts', title: 'just before the cut, and that p2 deleted' },
   },
   /** Tombstones expire although a peer is away. */
   'early-collection': {
