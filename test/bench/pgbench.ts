@@ -55,13 +55,19 @@ async function start(cluster: Cluster, { name, storageClassName, claims }: Datab
     const { status } = await api.get(`${NAMESPACE}/pods/${name}`);
     return status.containerStatuses?.[0]?.ready;
   });
-  await inPod(cluster, name, 'until pg_isready; do sleep 1; done; pgbench -iq -s 4; psql -c checkpoint');
+  await inPod(
+    cluster,
+    name,
+    'until pg_isready; do sleep 1; done; pgbench -iq -s 4; psql -c "vacuum analyze" -c checkpoint',
+  );
 }
 
 async function measure(cluster: Cluster, { name }: Database, seconds: number): Promise<Run> {
   // The third column of the log is a transaction's time in microseconds.
   const longest = "cut -d' ' -f3 pgbench_log.* | sort -n | tail -1; rm pgbench_log.*";
   const text = await inPod(cluster, name, `cd /dev/shm; pgbench -n -l -c 4 -T ${seconds}; ${longest}`);
+  // Otherwise this database would go on writing, and being copied, during the run of the next.
+  await inPod(cluster, name, "psql -c 'vacuum analyze' -c checkpoint");
   return { tps: Number(/^tps = (\d+)/m.exec(text)?.[1]), longestMs: Number(text.trim().split('\n').at(-1)) / 1_000 };
 }
 
