@@ -52,16 +52,25 @@ export function configure(command: Command, context: CliContext): void {
     });
 }
 
+const selectsAll = (args: readonly string[], { namespace, since }: Flags) =>
+  args.length === 0 && namespace === undefined && since === undefined;
+
 /** The note is read first, so that the list has every object that it counts. */
 async function askSetAside(args: readonly string[], flags: Flags, context: CliContext) {
   const { client } = await connect(flags, context);
   const note = await readNote(client);
-  const { items } = await ask(args, flags, context);
-  return { client, note, items: items.filter(({ setAside }) => note && setAside === note.metadata.uid) };
+  const listed = await ask(args, flags, context);
+  const items = listed.items.filter(({ setAside }) => note && setAside === note.metadata.uid);
+  const counted = Number(note?.data?.['objects']);
+  if (selectsAll(args, flags) && items.length < counted)
+    context.stderr.write(
+      `Warning: the cluster has only ${items.length} of the ${counted} objects that were set aside\n`,
+    );
+  return { client, note, items };
 }
 
 async function settle(args: readonly string[], flags: Flags, context: CliContext): Promise<void> {
-  const isAll = args.length === 0 && flags.namespace === undefined && flags.since === undefined;
+  const isAll = selectsAll(args, flags);
   if (flags.dismiss && !isAll) throw new UsageError('--dismiss applies to all objects that were set aside');
   const { client, note, items } = await askSetAside(args, flags, context);
   if (!note || (!isAll && items.length === 0)) {

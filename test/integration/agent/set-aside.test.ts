@@ -1,10 +1,12 @@
 /** Real agents and the real command line, after a partition that outlasted the memory for tombstones. */
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { localAgents, startTogether, type LocalAgent } from '../../e2e/harness/local-agent.js';
-import { MAIN } from '../../e2e/harness/program.js';
+import { commandLine, MAIN } from '../../e2e/harness/program.js';
 import { waiter } from '../../support/eventually.js';
 import { longPartitionEnv, overflowTombstones } from '../../support/long-partition.js';
 
@@ -23,8 +25,15 @@ describe('objects that a merge sets aside', function () {
   async function writeAlone(agent: LocalAgent): Promise<void> {
     const api = await agent.open();
     await api.call('POST', '/api/v1/namespaces', { metadata: { name: 'shop' } });
-    await api.call('POST', '/apis/rbac.authorization.k8s.io/v1/clusterroles', { metadata: { name: 'clerk' } });
+    const clerk = await api.call('POST', '/apis/rbac.authorization.k8s.io/v1/clusterroles', {
+      metadata: { name: 'clerk' },
+    });
     await api.call('POST', `${SHOP}/secrets`, { metadata: { name: 'password' }, stringData: { word: 'secret' } });
+    const ownerReferences = [
+      { apiVersion: clerk.apiVersion, kind: clerk.kind, name: 'clerk', uid: clerk.metadata.uid },
+    ];
+    for (const name of ['early', 'late'])
+      await api.call('POST', `${SHOP}/configmaps`, { metadata: { name, ownerReferences } });
     const metadata = { labels: { app: 'web' } };
     const template = { metadata, spec: { containers: [{ name: 'web', image: 'web' }] } };
     const spec = { selector: { matchLabels: metadata.labels }, template };
@@ -70,6 +79,22 @@ describe('objects that a merge sets aside', function () {
     await until('the end of its pod', async () => (await api.list(`${SHOP}/pods`)).length === 0);
   });
 
+  it('are restored without a reference to an owner that is gone', async () => {
+    await conflicts('--restore', '-n', 'shop', 'configmap/early');
+    const { metadata } = await (await agents[0].open()).get(`${SHOP}/configmaps/early`);
+    assert.equal(metadata.ownerReferences, undefined);
+  });
+
+  it('are listed with a warning if some are missing', async () => {
+    const [program, ...args] = commandLine(MAIN, 'conflicts', '--set-aside', '--data-dir', agents[0].dataDir);
+    const warnings = async () => (await promisify(execFile)(program, args)).stderr;
+    assert.doesNotMatch(await warnings(), /has only/);
+    const api = await agents[0].open();
+    const path = '/api/v1/namespaces/kube-system/configmaps/skein-set-aside';
+    await api.call('PUT', path, { ...(await api.get(path)), data: { objects: '99' } });
+    assert.match(await warnings(), /has only \d+ of the 99 objects/);
+  });
+
   it('are restored one at a time or all together, which ends the problem', async () => {
     const api = await agents[0].open();
     assert.match(
@@ -80,6 +105,8 @@ describe('objects that a merge sets aside', function () {
     const said = await conflicts('--restore');
     for (const line of ['shop/password exists', 'ClusterRole clerk restored', '--dismiss'])
       assert.ok(said.includes(line), said);
+    const clerk = await api.get('/apis/rbac.authorization.k8s.io/v1/clusterroles/clerk');
+    assert.equal((await api.get(`${SHOP}/configmaps/late`)).metadata.ownerReferences[0].uid, clerk.metadata.uid);
     await until('the pod', async () => (await api.list(`${SHOP}/pods`))[0]?.status.phase === 'Running');
     await conflicts('--dismiss');
     await until('the end of the problem', async () => !(await problem()));
