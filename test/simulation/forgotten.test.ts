@@ -5,7 +5,8 @@ import { SET_ASIDE_NOTE } from '../../src/api/skein/set-aside.js';
 import { MAX_SEEN_TERMS } from '../../src/store/seen-writes.js';
 import { stampMs } from '../../src/store/stamp.js';
 import { SimCluster, type SimPeer } from '../simulator/sim-cluster.js';
-import { CONFIGMAPS } from '../../src/api/resource.js';
+import { CONFIGMAPS, PERSISTENTVOLUMECLAIMS } from '../../src/api/resource.js';
+import { claim } from './absences.js';
 import { configMap, requestOf } from './clients.js';
 
 const RETENTION_MS = 10_000;
@@ -27,6 +28,9 @@ function longAbsence(isMemoryShort: boolean): void {
     peer(i)
       .replica.list(CONFIGMAPS, 'default')
       .map(({ metadata }) => metadata.name);
+  const createClaim = (i: number) =>
+    write(i, { verb: 'create', resource: 'persistentvolumeclaims', name: '', object: claim('data') }, 201);
+  const hasClaim = (i: number) => peer(i).replica.list(PERSISTENTVOLUMECLAIMS).length > 0;
   const collected = (i: number) => stampMs(upToOf(peer(i).replica.get(WATERMARK_OBJECT)));
   const note = () => peer(0).replica.get({ ...CONFIGMAPS, ...SET_ASIDE_NOTE });
   const listed = (isSetAside: boolean) =>
@@ -140,6 +144,77 @@ function longAbsence(isMemoryShort: boolean): void {
     assert.deepEqual([names(2), note()], [['changed', 'deleted-by-one', 'kept'], undefined]);
     assert.deepEqual(listed(false), isMemoryShort ? ['deleted-by-many'] : []);
   });
+
+  it('keeps what it created beside a claim', async () => {
+    await cut();
+    await create(2, 'password');
+    await createClaim(2);
+    await outlastRetention(0);
+    await regroup([0, 1, 2]);
+    assert.deepEqual([hasClaim(0), names(0).includes('password'), note()], [true, true, undefined]);
+  });
+
+  it('keeps it even if the merge is interrupted after the claim', async () => {
+    await cut();
+    await createClaim(2);
+    // What pods own is merged last.
+    const ownerReferences = [{ apiVersion: 'v1', kind: 'Pod', name: 'db', uid: 'db' }];
+    for (let i = 0; i < 600; i++) {
+      const object = { ...configMap(''), metadata: { name: `password-${i}`, ownerReferences } };
+      await write(2, { verb: 'create', resource: 'configmaps', name: '', object }, 201);
+    }
+    const all = names(2);
+    await outlastRetention(0);
+    cluster.network.heal();
+    await cluster.clock.run(() => hasClaim(0) || hasClaim(1));
+    for (const one of cluster.peers) one.crash();
+    for (const i of [0, 1]) await cluster.until(peer(i).start());
+    await regroup([0, 1]);
+    assert.ok(hasClaim(0) && names(0).length < all.length, 'the merge was interrupted');
+    cluster.network.heal();
+    await cluster.until(peer(2).start());
+    await regroup([0, 1, 2]);
+    assert.deepEqual([note(), names(0)], [undefined, all]);
+  });
+
+  it('brings no deleted claim back if it was switched off', async () => {
+    await createClaim(0);
+    await cluster.clock.run(RETENTION_MS);
+    peer(2).crash({ powerLoss: true });
+    const target = { resource: 'persistentvolumeclaims', name: 'data' };
+    await write(0, { verb: 'patch', patch: 'merge', ...target, object: { metadata: { finalizers: null } } }, 200);
+    await write(0, { verb: 'delete', ...target }, 200);
+    await overflowVersionVector();
+    await outlastRetention(0);
+    cluster.network.partition([[peer(0).id, peer(1).id], [peer(2).id]]);
+    await cluster.until(peer(2).start());
+    await cut();
+    await regroup([0, 1, 2]);
+    assert.deepEqual([hasClaim(0), note(), listed(false)], [false, undefined, isMemoryShort ? ['data'] : []]);
+  });
+
+  for (const [restored, met] of [
+    [2, [0, 1]],
+    [2, [0]],
+    [0, [2]],
+  ] as const) {
+    it(`keeps what p${restored} creates with an old disk and an old clock when it meets p${met.join(' and p')}`, async () => {
+      const old = peer(restored).disk.contents;
+      for (const one of cluster.peers) one.jump(3_600_000);
+      await outlastRetention(1);
+      peer(restored).crash();
+      peer(restored).disk.restore(old);
+      peer(restored).jump(-3_600_000);
+      const rest = [0, 1, 2].filter((i) => i !== restored && !met.some((j) => j === i)).map((i) => [i]);
+      cluster.network.partition([[restored], met, ...rest].map((side) => side.map((i) => peer(i).id)));
+      await cluster.until(peer(restored).start());
+      await regroup([restored], [...met], ...rest);
+      await createClaim(restored);
+      peer(restored).jump(3_600_000);
+      await regroup([restored, ...met], ...rest);
+      assert.ok(hasClaim(met[0]));
+    });
+  }
 
   it('brings nothing back from an old copy of its disk, even to a minority', async () => {
     const old = peer(2).disk.contents;

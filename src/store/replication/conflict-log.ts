@@ -21,6 +21,12 @@ export interface ConflictLimits {
   readonly bytes: number;
 }
 
+/** How much more the list can take. */
+export interface ConflictRoom extends ConflictLimits {
+  /** Whether an earlier merge has recorded this conflict, which then needs no room. */
+  has(key: string, conflict: Conflict): boolean;
+}
+
 export const CONFLICT_LIMITS: ConflictLimits = { values: 2_000, bytes: 16 * 2 ** 20 };
 
 const PLACE = { group: 'internal.skein.dev', resource: 'mergeconflicts', namespace: '' };
@@ -110,12 +116,13 @@ export class ConflictLog {
   }
 
   /** Objects that are set aside may take half of the list, so that other conflicts are still recorded. */
-  roomToSetAside(transaction: WriteTransaction): ConflictLimits {
+  roomToSetAside(transaction: WriteTransaction): ConflictRoom {
     this.load(transaction);
     const waiting = [...this.waiting(transaction)];
     return {
       values: this.limits.values / 2 - waiting.length,
       bytes: waiting.reduce((free, { bytes }) => free - bytes, this.limits.bytes / 2),
+      has: (key, conflict) => transaction.get(keyOf(nameOf(key, conflict))) !== undefined,
     };
   }
 

@@ -1,6 +1,6 @@
 /**
  * Notes until when this peer was in sync with each other one. A merge uses the notes to decide which conflicts it
- * reports, and which evictions a majority made.
+ * reports, which objects in doubt may be new, and which evictions a majority made.
  *
  * A note covers only writes that are some seconds older than itself. It is saved whenever it comes to cover more,
  * because in a quiet cluster no later write would take it to the disk. After that a quiet peer writes nothing.

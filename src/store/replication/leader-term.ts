@@ -14,7 +14,7 @@ import { sameEpoch, type Epoch, type LoggedReply, type Position } from '../log-e
 import type { Revision } from '../object-store.js';
 import type { ObjectRecord } from '../record.js';
 import { withSeen, type SeenWrites } from '../seen-writes.js';
-import { CONFLICT_KIND, ConflictLog, isTold, type ConflictLimits, type MergeReport } from './conflict-log.js';
+import { CONFLICT_KIND, ConflictLog, isTold, type ConflictRoom, type MergeReport } from './conflict-log.js';
 import type { ReplicaContext } from './context.js';
 import { Executions, type Answer } from './executions.js';
 import { Feeds, type FeedEvents } from './feeds.js';
@@ -302,7 +302,7 @@ export class LeaderTerm {
   }
 
   /** See {@link ConflictLog.roomToSetAside}. */
-  roomToSetAside(): ConflictLimits {
+  roomToSetAside(): ConflictRoom {
     return this.conflicts.roomToSetAside(this.writer.transaction());
   }
 
@@ -429,6 +429,7 @@ export class LeaderTerm {
       registry: this.registry,
       view: this.current,
       ack: options.ack,
+      committed: state.applied.revision,
       termStart: this.termStartRevision,
       isMerging: this.mergedUpTo > state.applied.revision,
       isWitness: (peer) => this.context.isWitness(peer),

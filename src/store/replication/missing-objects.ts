@@ -1,6 +1,6 @@
 /**
- * Says why one side of a merge has neither an object of the other side nor its tombstone. It uses only what that side
- * has recorded, and no times of contact. Pure.
+ * Says why one side of a merge has neither an object of the other side nor its tombstone. Only what that side has
+ * recorded shows a deletion: a time of contact can only add doubt. Pure.
  *
  * | the object | reason |
  * |---|---|
@@ -23,18 +23,25 @@ export interface SideHistory {
   hasApplied(write: Stamp): boolean;
 }
 
-/** @param writers peers that may have written. A checkpoint says nothing about those that took no part in it. */
+/**
+ * @param writers peers that may have written. A checkpoint says nothing about those that took no part in it.
+ * @param other the other side's peer, and until when it was in sync with this side by its own notes. A checkpoint says
+ * nothing about its later writes either: with an old copy of its disk and an old clock, it gives them old stamps.
+ */
 export function sideHistory(
   { upTo, checkpoint }: Collected,
   seen: SeenWrites,
   writers: readonly string[],
+  other?: { readonly peer: string; readonly until: Stamp },
 ): SideHistory {
   const outsiders = new Set(writers.filter((peer) => !checkpoint?.peers.includes(peer)).map(peerTag));
+  const otherTag = other && peerTag(other.peer);
+  const isOutside = (write: Stamp) =>
+    outsiders.has(peerTagOf(write)) || (other !== undefined && peerTagOf(write) === otherTag && write > other.until);
   return {
     collectedUpTo: upTo,
     hasApplied: (write) =>
-      hasSeen(seen, write) ||
-      (checkpoint !== undefined && write <= checkpoint.upTo && !outsiders.has(peerTagOf(write))),
+      hasSeen(seen, write) || (checkpoint !== undefined && write <= checkpoint.upTo && !isOutside(write)),
   };
 }
 

@@ -103,6 +103,7 @@ export interface CommitState {
   readonly registry: Registry;
   readonly view: { readonly voters: readonly string[]; readonly strict?: true };
   readonly ack: AckPolicy;
+  readonly committed: Revision;
   /** The revision of the term's first entry. */
   readonly termStart: Revision;
   /** The log holds results of a merge that are not committed yet. */
@@ -115,7 +116,8 @@ export interface CommitState {
 export function commitIndex(state: CommitState): Revision {
   const { registry, view, persistedBy } = state;
   const durable = reachedBy(acknowledgersOf(view.voters, state.isWitness, state.ack), persistedBy);
-  if (!view.strict) return durable;
+  // Most acknowledgements commit nothing, and need no count of the registered peers.
+  if (!view.strict || durable <= state.committed) return durable;
   // The members that would complete the quorum can vote only after their merge is committed.
   if (state.isMerging && !isQuorum(registry, view.voters)) return durable;
   const agreed = reachedBy(quorumOf(registry), persistedBy);

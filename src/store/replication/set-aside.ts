@@ -4,7 +4,9 @@
  *
  * Leaving an object out must be reversible, so these are merged even in doubt:
  *
- * - Claims, volumes, namespaces and Nodes that may be new. Creating them again would not restore their data or pods.
+ * - Nodes and kinds that hold data, if they may be new. Creating them again would not restore their pods or data.
+ * - Whatever may be new in kube-system. Features erase data, such as an image's blobs, when its record there is gone.
+ * - Whatever may be new in a namespace to which the peer brings a claim. The volume may be useless without a Secret.
  * - The namespace and owners of whatever is merged, without which the garbage collector would delete it.
  * - Objects for which the list of conflicts has no room.
  */
@@ -14,7 +16,7 @@ import { conflictOfOmission, type Conflict } from '../crdt/conflicts.js';
 import type { KindPolicy } from '../kind-policy.js';
 import { parseKey } from '../object-store.js';
 import type { ObjectRecord } from '../record.js';
-import type { ConflictLimits } from './conflict-log.js';
+import type { ConflictRoom } from './conflict-log.js';
 import { parentsAmong } from './merge-order.js';
 import { REGISTRY_OBJECT } from './peer-registry.js';
 
@@ -25,7 +27,7 @@ export interface OfferedObject {
   readonly ours: ObjectRecord | undefined;
   readonly policy: KindPolicy;
   readonly isInDoubt: boolean;
-  /** This side has applied its creation, so it was deleted here and changed on the peer's side. */
+  /** This side once had the object, so it is not new. */
   readonly wasShared: boolean;
 }
 
@@ -43,21 +45,35 @@ const isReplaceable = ({ record: { value }, policy }: OfferedObject) =>
 const returnsBlank = ({ key }: ObjectRecord) =>
   key.startsWith('/nodes/') || (key.startsWith('/serviceaccounts/') && key.endsWith('/default'));
 
-function mayOmit(object: OfferedObject): boolean {
+const bringsClaim = ({ record, isInDoubt, wasShared }: OfferedObject) =>
+  record.key.startsWith('/persistentvolumeclaims/') && !(isInDoubt && wasShared);
+
+function mayOmit(object: OfferedObject, keptNamespaces: ReadonlySet<string>): boolean {
   const { record, policy, isInDoubt, wasShared } = object;
-  if (!isInDoubt || policy.isDerived || parseKey(record.key).group === REGISTRY_OBJECT.group) return false;
-  return wasShared || !(policy.identity?.holdsData || returnsBlank(record) || isReplaceable(object));
+  const { group, namespace } = parseKey(record.key);
+  if (!isInDoubt || policy.isDerived || group === REGISTRY_OBJECT.group) return false;
+  if (wasShared) return true;
+  return !(
+    keptNamespaces.has(namespace) ||
+    policy.identity?.holdsData ||
+    returnsBlank(record) ||
+    isReplaceable(object)
+  );
 }
 
-export function planOmissions(offered: readonly OfferedObject[], room: ConflictLimits): Omission[] {
+export function planOmissions(offered: readonly OfferedObject[], room: ConflictRoom): Omission[] {
   const omitted = new Map<ObjectRecord, Omission>();
-  let freeBytes = room.bytes;
-  for (const { record, ours } of offered.filter(mayOmit)) {
-    if (omitted.size >= room.values) break;
+  const withClaims = offered.filter(bringsClaim).map(({ record }) => parseKey(record.key).namespace);
+  const keptNamespaces = new Set(['kube-system', ...withClaims]);
+  let { values: freeValues, bytes: freeBytes } = room;
+  for (const { record, ours } of offered.filter((one) => mayOmit(one, keptNamespaces))) {
     const conflict = conflictOfOmission(record, ours);
-    const bytes = stringifyJson(conflict).length;
-    if (bytes > freeBytes) continue;
-    freeBytes -= bytes;
+    if (!room.has(record.key, conflict)) {
+      const bytes = stringifyJson(conflict).length;
+      if (freeValues <= 0 || bytes > freeBytes) continue;
+      freeValues -= 1;
+      freeBytes -= bytes;
+    }
     omitted.set(record, { record, conflict });
   }
   if (omitted.size === 0) return [];

@@ -12,7 +12,7 @@ import { sameEpoch } from '../log-entry.js';
 import { keyString, parseKey } from '../object-store.js';
 import { afterDelete, type ObjectRecord } from '../record.js';
 import { predates, type SeenWrites } from '../seen-writes.js';
-import { earlierStamp, laterStamp, NO_STAMP, type Stamp } from '../stamp.js';
+import { earlierStamp, laterStamp, NO_STAMP, peerTag, peerTagOf, type Stamp } from '../stamp.js';
 import type { MergeReport } from './conflict-log.js';
 import { commonUntil } from './contact-notes.js';
 import type { ReplicaContext } from './context.js';
@@ -82,14 +82,50 @@ export class SyncMerger {
       const isMissing = !ours || (ours.birth > birth && ours.buried !== birth);
       if (isMissing && reason === 'deleted') return [];
       const isInDoubt = isMissing && reason === 'unknown';
-      return [{ record, ours, policy, isInDoubt, wasShared: history.hasApplied(birth) }];
+      return [{ record, ours, policy, isInDoubt, wasShared: isInDoubt && this.wasShared(record, newcomer) }];
     });
     if (!offered.some(({ isInDoubt }) => isInDoubt)) return [];
     const parts = partsOf(newcomer);
-    return planOmissions(offered, term.roomToSetAside()).map(({ record: { key, birth }, conflict }) => {
+    const brought = [...offered, ...this.claimsMergedEarlier(offered, newcomer)];
+    return planOmissions(brought, term.roomToSetAside()).map(({ record: { key, birth }, conflict }) => {
       const isSetAside = !history.hasApplied(birth) && !this.isFromBeforeAbsence(birth, newcomer);
       return { key, parts, conflicts: [conflict], isDerived: false, isSetAside };
     });
+  }
+
+  /** An interrupted merge may have taken a new claim, which the peer then no longer offers, but not yet its Secret. */
+  private claimsMergedEarlier(offered: readonly OfferedObject[], newcomer: SyncPeer): OfferedObject[] {
+    const { table } = this.context.state;
+    const namespaces = new Set(offered.map(({ record }) => parseKey(record.key).namespace).filter(Boolean));
+    return [...namespaces]
+      .flatMap((namespace) => table.list('', 'persistentvolumeclaims', namespace))
+      .flatMap(({ metadata }) => table.record(`/persistentvolumeclaims/${metadata.namespace}/${metadata.name}`) ?? [])
+      .filter((record) => !this.wasShared(record, newcomer))
+      .map((record) => ({
+        record,
+        ours: record,
+        policy: this.policyOf(record.key),
+        isInDoubt: false,
+        wasShared: false,
+      }));
+  }
+
+  /** Whether this side has applied the object's creation, or both sides' notes say that it had the object as it is. */
+  private wasShared(record: ObjectRecord, newcomer: SyncPeer): boolean {
+    return (
+      this.historiesOf(newcomer).ours.hasApplied(record.birth) ||
+      (this.isFromBeforeAbsence(record.birth, newcomer) &&
+        [record.birth, decidedAt(record)].every((write) => write <= seenByPeer(newcomer) && this.hasMetWriter(write)))
+    );
+  }
+
+  /** False for a write that an absent peer made after its last contact with this one. */
+  private hasMetWriter(write: Stamp): boolean {
+    const { registry, view } = this.term;
+    const { contacts = {} } = this.context.storage.current;
+    return [...(registry?.peers.map(({ id }) => id) ?? []), ...Object.keys(contacts)].every(
+      (id) => view.voters.includes(id) || write <= commonUntil(contacts, [id]) || peerTag(id) !== peerTagOf(write),
+    );
   }
 
   /**
@@ -201,14 +237,17 @@ export class SyncMerger {
     const known = this.histories.get(newcomer);
     if (known) return known;
     const { self, state, storage } = this.context;
-    const { peer, contacts, offered, seen } = newcomer;
+    const { peer, contacts, offered, seen, common } = newcomer;
     const met = Object.keys({ ...storage.current.contacts, ...contacts });
     const writers = [self, peer, ...met, ...(this.term.registry?.displaced ?? [])].filter(
       (id) => !isRevoked(state.table, id),
     );
     const histories = {
-      ours: sideHistory(state.collected, state.seen, writers),
-      theirs: sideHistory(newcomer.collected ?? collectedOf(offered.get(WATERMARK_KEY)?.value), seen, writers),
+      ours: sideHistory(state.collected, state.seen, writers, { peer, until: common }),
+      theirs: sideHistory(newcomer.collected ?? collectedOf(offered.get(WATERMARK_KEY)?.value), seen, writers, {
+        peer: self,
+        until: newcomer.met,
+      }),
     };
     this.histories.set(newcomer, histories);
     return histories;

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { createKindPolicies } from '../../../src/cluster/kind-policies.js';
+import { belongsInBackup } from '../../../src/store/backup/restored-store.js';
 import { parseKey } from '../../../src/store/object-store.js';
 import { afterPut } from '../../../src/store/record.js';
 import { commonUntil } from '../../../src/store/replication/contact-notes.js';
@@ -55,8 +56,8 @@ describe('an object that one side of a merge lacks', () => {
 });
 
 describe('objects in doubt', () => {
-  const omitted = (objects: OfferedObject[], room = { values: 9, bytes: 1e6 }) =>
-    planOmissions(objects, room).map(({ record }) => record.key);
+  const omitted = (objects: OfferedObject[], room = { values: 9, bytes: 1e6 }, recorded?: string) =>
+    planOmissions(objects, { ...room, has: (key) => key === recorded }).map(({ record }) => record.key);
   const [DEPLOYMENT, SET, POD, CLAIM] = [
     'apps/deployments/n/x',
     'apps/replicasets/n/x',
@@ -69,6 +70,7 @@ describe('objects in doubt', () => {
 
   it('are merged if the garbage collector would otherwise delete a claim', () => {
     assert.deepEqual(omitted([...workload, offered(CLAIM, POD)]), []);
+    assert.deepEqual(omitted([...workload.map((one) => ({ ...one, wasShared: true })), offered(CLAIM, POD)]), []);
     assert.deepEqual(omitted([{ ...offered('/namespaces//n'), wasShared: true }, offered(CLAIM)]), []);
   });
 
@@ -81,7 +83,31 @@ describe('objects in doubt', () => {
       '/serviceaccounts/n/default',
       'internal.skein.dev/revokedpeers//x',
     ];
-    assert.deepEqual(omitted(keys.map((key) => offered(key))), []);
+    for (const key of keys) assert.deepEqual(omitted([offered(key)]), []);
+  });
+
+  it('are merged in kube-system if they may be new', () => {
+    const [record, token] = ['/configmaps/kube-system/manifest', '/secrets/kube-system/token'];
+    assert.deepEqual(omitted([offered(record), { ...offered(token), wasShared: true }]), [token]);
+  });
+
+  it('are merged in a namespace to which the peer brings a claim', () => {
+    const keys = ['/secrets/n/password', '/secrets/other/password'];
+    const beside = (claim: Partial<OfferedObject>) =>
+      omitted([...keys.map((key) => offered(key)), { ...offered(CLAIM), ...claim }]);
+    for (const isInDoubt of [true, false]) assert.deepEqual(beside({ isInDoubt }), ['/secrets/other/password']);
+    assert.deepEqual(beside({ wasShared: true }), [...keys, CLAIM]);
+  });
+
+  it('need no room if an earlier merge has saved them', () => {
+    const objects = [offered('/secrets/n/a'), offered('/secrets/n/b')];
+    assert.deepEqual(omitted(objects, { values: 0, bytes: 0 }, '/secrets/n/b'), ['/secrets/n/b']);
+    assert.equal(omitted(objects, { values: 1, bytes: 1e6 }, '/secrets/n/a').length, 2);
+  });
+
+  it('are not reported by a backup, which lacks them', () => {
+    const isSaved = (name: string) => belongsInBackup(offered(`/configmaps/kube-system/${name}`).record);
+    assert.deepEqual(['skein-set-aside', 'other'].map(isSaved), [false, true]);
   });
 
   it('are merged if there is no room to save them', () => {

@@ -27,6 +27,13 @@ describe('enough peers', () => {
     });
   }
 
+  it('are not counted for an acknowledgement that commits nothing', () => {
+    const persistedBy = (peer: string) => (peer === 'c' ? assert.fail('counted the registered peers') : 5);
+    const view = { voters: ['a', 'b'], strict: true } as const;
+    const state = { ack: 'majority', committed: 5, termStart: 1, isMerging: false } as const;
+    assert.equal(commitIndex({ registry: registryOf('abc'), view, isWitness, persistedBy, ...state }), 5);
+  });
+
   const cases: [title: string, peers: string, disks: Record<string, number>, Partial<CommitState>, index: number][] = [
     ['what a majority has', 'abc', { a: 9, b: 7, c: 5 }, {}, 7],
     ['what all have, if asked to', 'abc', { a: 9, b: 7, c: 5 }, { ack: 'all' }, 5],
@@ -45,7 +52,7 @@ describe('enough peers', () => {
     it(`commit ${title}`, () => {
       const view = { voters: Object.keys(disks), strict: true } as const;
       const persistedBy = (peer: string) => disks[peer] ?? 0;
-      const usual = { ack: 'majority', termStart: 1, isMerging: false } as const;
+      const usual = { ack: 'majority', committed: 0, termStart: 1, isMerging: false } as const;
       assert.equal(
         commitIndex({ registry: registryOf(peers), view, isWitness, persistedBy, ...usual, ...more }),
         index,
