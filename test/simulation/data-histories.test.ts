@@ -68,6 +68,13 @@ describe('data histories', function () {
     assert.deepEqual((await runWorkerHistory(31505143)).problems, [], 'SEED=w31505143');
   });
 
+  it('keep the objects of those histories without memory for tombstones too', async () => {
+    const extras = { lacksMemory: true };
+    for (const seed of [28470619, 28470777, 28470806, 344069, 28470114, 31505925])
+      assert.deepEqual((await runDataHistory(seed, undefined, extras)).problems, [], `seed ${seed}`);
+    assert.deepEqual((await runWorkerHistory(31505143, undefined, extras)).problems, [], 'seed w31505143');
+  });
+
   it(`keep them intact on workers and through key rotations in ${workerCount} histories`, () =>
     check(runWorkerHistory, 'w', workerCount, WORKER_COVERAGE));
 
@@ -76,6 +83,12 @@ describe('data histories', function () {
 
   it(`keep them intact without memory for tombstones in ${tombstoneCount} histories`, () =>
     check(runTombstoneHistory, 't', tombstoneCount, { 'set-aside': 60 }));
+
+  it('keep them intact when a merge sets objects aside', async () => {
+    const { problems, outcomes } = await runTombstoneHistory(6);
+    assert.deepEqual(problems, [], 'SEED=t6');
+    assert.ok(outcomes['set-aside'], 'SEED=t6 sets nothing aside any more: pin another seed');
+  });
 
   it('finish a demotion whose machine loses power before it has joined as a worker', async () => {
     assert.deepEqual((await runRoleHistory(20596047)).problems, [], 'SEED=r20596047');

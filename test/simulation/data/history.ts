@@ -51,8 +51,12 @@ function swarm<T>({ random }: World, all: Weighted<T>): () => T {
 }
 
 /** A history with one or two workers. Those with an even seed also rotate the cluster's keys. */
-export const runWorkerHistory = (seed: number, onLog?: WholeClusterOptions['onLog']): Promise<DataHistory> =>
-  runDataHistory(seed, onLog, { workers: seed % 3 === 0 ? 2 : 1, rotation: seed % 2 === 0 });
+export const runWorkerHistory = (
+  seed: number,
+  onLog?: WholeClusterOptions['onLog'],
+  extras: Extras = {},
+): Promise<DataHistory> =>
+  runDataHistory(seed, onLog, { ...extras, workers: seed % 3 === 0 ? 2 : 1, rotation: seed % 2 === 0 });
 
 /** A history with one or two workers, in which machines are promoted and demoted. */
 export const runRoleHistory = (seed: number, onLog?: WholeClusterOptions['onLog']): Promise<DataHistory> =>
@@ -60,7 +64,7 @@ export const runRoleHistory = (seed: number, onLog?: WholeClusterOptions['onLog'
 
 /** A history in which every fault lasts for days, and tombstones cannot be kept for the peers that are away. */
 export const runTombstoneHistory = (seed: number, onLog?: WholeClusterOptions['onLog']): Promise<DataHistory> =>
-  runDataHistory(seed, onLog, { lacksMemory: true });
+  runDataHistory(seed, onLog, { lacksMemory: true, longFaults: true });
 
 /** Each side deletes an object, and collects that tombstone days later. */
 async function collectTombstones(world: World): Promise<void> {
@@ -207,7 +211,7 @@ async function disturb(world: World, rotations: Rotations | undefined, extras: E
     const lasting = world.sleep(random.int(3) === 0 ? 12_000 + random.int(8_000) : random.int(5_000));
     await Promise.all([work(running, change), work(planned, creation), lasting, interrupt()]);
     await world.sleep(random.int(2_000));
-    if (extras.lacksMemory) await collectTombstones(world);
+    if (extras.longFaults) await collectTombstones(world);
     if (round < rounds && random.int(3) === 0) await repair(world);
     if (roles && round < rounds) await type(roles.change, running);
   }
