@@ -1,7 +1,6 @@
 /** Whether this partition holds a majority of the registered peers, for warnings, status and refusals. */
 import type { View } from '../store/replication/view.js';
-import type { PeerRegistry } from '../store/replication/peer-registry.js';
-import { holdsMajority } from '../store/replication/quorum.js';
+import { holdsMajority, type PeerRegistry } from '../store/replication/peer-registry.js';
 
 export interface MajorityState {
   readonly registered: number;

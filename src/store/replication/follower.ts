@@ -10,7 +10,7 @@ import type { Message, SyncMessage } from './messages.js';
 import { readFrame } from './storage.js';
 import { SyncClient } from './sync-client.js';
 import type { View } from './view.js';
-import { commonUntil } from './contact-notes.js';
+import { commonUntil, commonWithAll } from './watermark.js';
 
 export class Follower {
   private readonly syncClient: SyncClient;
@@ -25,7 +25,8 @@ export class Follower {
       () => electionState.formerVoters.flatMap((peer) => context.nameOf(peer) ?? []),
       () => {
         const voters = (electionState.followedView?.voters ?? []).filter((peer) => peer !== self);
-        return commonUntil(storage.current.contacts ?? {}, voters);
+        const { contacts = {} } = storage.current;
+        return { withAny: commonUntil(contacts, voters), withAll: commonWithAll(contacts, voters) };
       },
       (from, position) => this.onInstalled(from, position),
       (error) => electionState.fail(error),

@@ -15,7 +15,7 @@ import { endsToCompare } from './divergence.js';
 import { REGISTRY_KEY, registryOf } from './peer-registry.js';
 import type { RecordsView } from './replica-state.js';
 import { SyncSequence } from './sync-sequence.js';
-import { collectedOf } from './watermark.js';
+import { wasForgotten } from './watermark.js';
 
 /** Answers handed over, so that a retry of a request that only this side saw is not executed again. */
 const REPLIES_OFFERED = 1_000;
@@ -28,7 +28,7 @@ interface Offer {
   readonly wanted: ReadonlySet<string> | undefined;
   /** Sent with the first of its messages. */
   wants: readonly string[];
-  lacking: readonly RecordState[];
+  buried: readonly (readonly [key: string, version: Stamp])[];
   /** There is no other part. */
   readonly isLast: boolean;
 }
@@ -41,7 +41,6 @@ export class SyncClient {
   private view: RecordsView | undefined;
   /** The writes that the state included when the session began. */
   private seen: SeenWrites = [];
-  private collected = collectedOf(undefined);
   /** Answers that go with the last part, once all records are on their way; and those that went. */
   private unsentReplies: LoggedReply[] | undefined;
   private replies: LoggedReply[] = [];
@@ -54,8 +53,11 @@ export class SyncClient {
     private readonly context: ReplicaContext,
     /** Returns the names of the nodes in the partition that this peer comes from. */
     private readonly homes: () => readonly string[],
-    /** Returns until when this peer was in sync with any of the sequencer's voters. */
-    private readonly common: () => Stamp,
+    /**
+     * Returns until when this peer was in sync with any, and with all, of the peers that are in sync with the
+     * sequencer.
+     */
+    private readonly common: () => { readonly withAny: Stamp; readonly withAll: Stamp },
     /** Called when the state durably equals the sequencer's at this position. */
     private readonly onInstalled: (from: string, position: Position) => void,
     private readonly onFailure: (error: unknown) => void,
@@ -113,7 +115,6 @@ export class SyncClient {
     const { state } = this.context;
     this.view = state.withTail();
     this.seen = state.seen;
-    this.collected = state.collected;
     const majority = registryOf(this.recordOf(REGISTRY_KEY))?.epoch;
     this.say(from, {
       t: 'sync-digest',
@@ -165,8 +166,7 @@ export class SyncClient {
     }
     const wants = entries.filter(isOther).map(([key]) => key);
     const wanted = unknown && new Set(unknown);
-    const lacking = entries.filter(([key]) => !view.held(key));
-    return { records, sent: 0, wanted, wants, lacking, isLast: last };
+    return { records, sent: 0, wanted, wants, buried: this.forgotten(entries), isLast: last };
   }
 
   /** Whether the object lives on a node that this peer's side had. */
@@ -181,13 +181,16 @@ export class SyncClient {
     return contact === 'reached' || this.homes().includes(home);
   }
 
-  /** Returns the records that this peer has applied and no longer has, for a sequencer of an earlier build. */
-  private deletedAmong(lacking: readonly RecordState[]): (readonly [string, Stamp])[] {
-    return lacking.flatMap(([key, text]) => {
+  private forgotten(entries: readonly RecordState[]): (readonly [string, Stamp])[] {
+    const { state, policies } = this.context;
+    const common = this.common().withAll;
+    return entries.flatMap(([key, text]) => {
       const version = text as Stamp;
+      if (this.view?.held(key)) return [];
       const { group, resource } = parseKey(key);
-      const isCollected = version <= this.collected.upTo || !this.context.policies.policyOf(group, resource).tombstones;
-      return isCollected && hasSeen(this.seen, version) ? [[key, version] as const] : [];
+      const { tombstones } = policies.policyOf(group, resource);
+      const seenUpTo = hasSeen(this.seen, version) ? version : common;
+      return wasForgotten(version, seenUpTo, state.collectedUpTo, tombstones) ? [[key, version] as const] : [];
     });
   }
 
@@ -221,9 +224,9 @@ export class SyncClient {
     this.replies.push(...replies);
     const last = isDone && offer.isLast && this.unsentReplies?.length === 0;
     const next = isDone && !offer.isLast;
-    const { wants, lacking } = offer;
+    const { wants, buried } = offer;
     offer.wants = [];
-    offer.lacking = [];
+    offer.buried = [];
     if (last || next) this.offer = undefined;
     this.say(to, {
       t: 'sync-offer',
@@ -232,13 +235,10 @@ export class SyncClient {
       wants,
       replies,
       homes: this.homes(),
-      common: this.common(),
-      lacks: lacking.map(([key]) => key),
-      buried: this.deletedAmong(lacking),
+      common: this.common().withAny,
+      buried,
       ...(next ? { next } : {}),
-      ...(last
-        ? { contacts: this.context.storage.current.contacts ?? {}, seen: this.seen, collected: this.collected }
-        : {}),
+      ...(last ? { contacts: this.context.storage.current.contacts ?? {}, seen: this.seen } : {}),
       last,
     });
   }
