@@ -5,6 +5,7 @@
  */
 import { CONFLICTS_PATH } from '../api/skein/conflicts.js';
 import { badRequest, notFoundPath } from '../api/errors.js';
+import type { KubeObject } from '../api/object.js';
 import type { KindRegistry } from '../api/schema/registry.js';
 import { rfc3339 } from '../base/clock.js';
 import { requirementsOf, selectedName, type Target } from '../control/apiserver/http/access.js';
@@ -12,7 +13,7 @@ import { parseResourcePath } from '../control/apiserver/http/request-info.js';
 import type { ConflictValue } from '../store/crdt/conflicts.js';
 import { parseKey } from '../store/object-store.js';
 import type { MergeConflict } from '../store/replication/conflict-log.js';
-import type { NamespaceStart } from './namespace-start.js';
+import { TIMESTAMP_PRECISION_MS, type NamespaceStart } from './namespace-start.js';
 
 /** The objects whose conflicts a path asks for; undefined when it asks for all, or for something else. */
 export function conflictsTarget({ pathname, searchParams }: URL): Target | undefined {
@@ -46,7 +47,7 @@ export async function answerConflicts(deps: ConflictsDeps, url: URL, start?: Nam
   const items = deps.conflicts().flatMap((one) => {
     const key = parseKey(one.object);
     if (one.mergedAtMs < sinceMs || (namespace !== '' && key.namespace !== namespace)) return [];
-    if (start && one.mergedAtMs < start.atMs) return [];
+    if (start && isFromBefore(one, start)) return [];
     if (path && (path.group !== key.group || path.resource !== key.resource)) return [];
     if (path && path.name !== '' && path.name !== key.name) return [];
     return [{ ...key, kind: kinds.get(`${key.group}/${key.resource}`)?.kind ?? '', ...shown(one) }];
@@ -54,7 +55,16 @@ export async function answerConflicts(deps: ConflictsDeps, url: URL, start?: Nam
   return { items: items.toReversed() };
 }
 
-function shown({ mergedAtMs, parts, conflict }: MergeConflict) {
+/** A peer that returns late brings values of an earlier namespace, and may have changed its objects since. */
+function isFromBefore({ mergedAtMs, conflict: { path, dropped } }: MergeConflict, start: NamespaceStart): boolean {
+  const isEarlier = ({ value, atMs = mergedAtMs }: ConflictValue) => {
+    const created = path === '' ? (value as Partial<KubeObject> | undefined)?.metadata?.creationTimestamp : undefined;
+    return atMs < start.atMs || Date.parse(created ?? '') + TIMESTAMP_PRECISION_MS < start.atMs;
+  };
+  return mergedAtMs < start.atMs || dropped.some(isEarlier);
+}
+
+function shown({ mergedAtMs, parts, conflict, setAside }: MergeConflict) {
   const value = ({ side, atMs, ...rest }: ConflictValue) => ({
     ...rest,
     ...(atMs === undefined ? {} : { time: rfc3339(atMs) }),
@@ -62,5 +72,11 @@ function shown({ mergedAtMs, parts, conflict }: MergeConflict) {
     part: side === 'both' ? [] : parts[side],
   });
   const { path, kept, dropped } = conflict;
-  return { field: path, kept: value(kept), dropped: dropped.map(value), merged: rfc3339(mergedAtMs) };
+  return {
+    field: path,
+    kept: value(kept),
+    dropped: dropped.map(value),
+    merged: rfc3339(mergedAtMs),
+    ...(setAside && { setAside }),
+  };
 }

@@ -21,7 +21,7 @@ interface Deps {
 }
 
 /** `creationTimestamp` is rounded down to seconds. */
-const TIMESTAMP_PRECISION_MS = 1000;
+export const TIMESTAMP_PRECISION_MS = 1000;
 const NOW = { revision: Number.MAX_SAFE_INTEGER };
 
 /**

@@ -371,7 +371,9 @@ export const agentConfigSchema = z.strictObject({
   logMegabytes: positive
     .default(64)
     .describe('Size of the replication log kept on disk for peers that catch up, in MiB'),
-  tombstoneRetentionHours: positive.default(24).describe('How long tombstones of deleted objects are kept, in hours'),
+  tombstoneRetentionHours: positive
+    .default(24)
+    .describe('How long tombstones of deleted objects are kept, in hours. They stay longer while a peer is away'),
   certificateHours: positive
     .default(8_760)
     .describe("Validity of this peer's certificates, in hours; they are renewed when a third of it is left"),

@@ -29,13 +29,15 @@ export type ReplicaConfig = Pick<
   | 'conflictsMegabytes'
   | 'logMegabytes'
   | 'tombstoneRetentionHours'
->;
+> &
+  Partial<Pick<AgentConfig, 'safeMode'>>;
 
 export const replicaSettings = (config: ReplicaConfig, mayFound: boolean): ReplicaSettings => ({
   ...DEFAULT_REPLICA_OPTIONS,
   ack: config.ack,
   fsync: config.fsync,
   holdMs: config.minorityHoldSeconds * 1000,
+  cancelsLeaving: config.safeMode === true,
   historyEvents: config.historyEvents,
   historyBytes: shareOf('watch_history'),
   ...(config.historyEvents <= EXPIRING_HISTORY.events ? { historyMs: EXPIRING_HISTORY.ms } : {}),

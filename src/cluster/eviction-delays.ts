@@ -7,7 +7,8 @@ import type { Service } from '../base/lifecycle.js';
 import { NO_DELAYS, type Delays } from '../control/controllers/nodelifecycle/eviction-limits.js';
 import type { MachineWatch } from '../p2p/machine-watch.js';
 import type { MembershipView } from '../p2p/membership-view.js';
-import { holdsMajority, type PeerRegistry } from '../store/replication/peer-registry.js';
+import type { PeerRegistry } from '../store/replication/peer-registry.js';
+import { holdsMajority } from '../store/replication/quorum.js';
 
 const SAMPLE_MS = 500;
 /** The machines of a healed partition return one by one. This is longer than the longest pause between two probes. */

@@ -1,6 +1,7 @@
 /** Whether this partition holds a majority of the registered peers, for warnings, status and refusals. */
 import type { View } from '../store/replication/view.js';
-import { holdsMajority, type PeerRegistry } from '../store/replication/peer-registry.js';
+import type { PeerRegistry } from '../store/replication/peer-registry.js';
+import { holdsMajority } from '../store/replication/quorum.js';
 
 export interface MajorityState {
   readonly registered: number;

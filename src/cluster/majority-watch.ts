@@ -4,7 +4,8 @@ import type { Service } from '../base/lifecycle.js';
 import { errorText, type Logger } from '../base/log.js';
 import { uuid, type Random } from '../base/random.js';
 import type { Majority } from '../control/controllers/majority.js';
-import { holdsMajority, MAJORITY_SETTLE_MS } from '../store/replication/peer-registry.js';
+import { MAJORITY_SETTLE_MS } from '../store/replication/peer-registry.js';
+import { holdsMajority } from '../store/replication/quorum.js';
 import type { Replica } from '../store/replication/replica.js';
 import { CONFIRM_MAJORITY } from './majority.js';
 

@@ -71,6 +71,7 @@ function conflictText({ path, kept, dropped }: Conflict, parts: MergeReport['par
   const part = (side: Side) => (side === 'both' ? 'before' : `in the part of ${parts[side].join(', ') || '?'}`);
   const [first] = dropped;
   if (path === '') {
+    if (kept.atMs === undefined) return `left out, because it may have been deleted ${part(kept.side)}`;
     if (kept.value === undefined) return `deleted ${part(kept.side)}, and changed ${part(first?.side ?? 'both')}`;
     return first?.value === undefined
       ? `deleted ${part(first?.side ?? 'both')}, and kept: it lives ${part(kept.side)}`

@@ -18,6 +18,10 @@ export const MAX_SEEN_TERMS = 32;
 export const hasSeen = (seen: SeenWrites, stamp: Stamp): boolean =>
   seen.some(([, first, last]) => first <= stamp && stamp <= last && writerOf(stamp) === writerOf(last));
 
+/** Whether the vector cannot list the write, because it began later or has dropped the terms of that time. */
+export const predates = (stamp: Stamp, seen: SeenWrites): boolean =>
+  seen.every(([, first, last]) => stamp < (seen.length < MAX_SEEN_TERMS ? first : last));
+
 /** Returns `seen` itself if the term adds nothing. */
 function withTerm(seen: SeenWrites, term: SeenTerm): SeenWrites {
   const [epoch, first, last] = term;

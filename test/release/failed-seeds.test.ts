@@ -3,7 +3,7 @@
  * history after its generator has changed, so a fix also needs a test of its own. Run by `scripts/release-check seeds`.
  */
 import assert from 'node:assert/strict';
-import { runDataHistory, runRoleHistory, runWorkerHistory } from '../simulation/data/history.js';
+import { runDataHistory, runRoleHistory, runTombstoneHistory, runWorkerHistory } from '../simulation/data/history.js';
 import { runVolumeHistory } from '../simulation/volume-history.js';
 
 const SUITES = [
@@ -11,12 +11,15 @@ const SUITES = [
   { name: 'data history ', run: runDataHistory, seeds: [344133, 28470466, 28470789, 31505026, 31505533] },
   { name: 'data history w', run: runWorkerHistory, seeds: [16075148] },
   { name: 'data history r', run: runRoleHistory, seeds: [16075085, 28470009, 28470017] },
+  { name: 'data history t', run: runTombstoneHistory, seeds: [30] },
 ];
 
 /** The one problem that each of these histories still has. test/README.md describes them. */
 const KNOWN_ISSUES: Record<string, RegExp> = {
   'data history w16075148': /^reclaimed: \S+ of persistentvolumeclaims\/blog\/cache-\w+-\w+-data on p1, .*$/,
   'data history r16075085': /^worker: w0 does not return .*$/,
+  'data history t30':
+    /^claim: nobody deleted persistentvolumeclaims\/blog\/scratch-data \S+ but it lost its name and a pod still writes to it .*$/,
 };
 
 describe('histories that once failed', function () {

@@ -1,12 +1,14 @@
 /**
  * Peers that are away for weeks, switched off or in a partition of their own, while names are deleted and used again after their
- * tombstones have expired. Afterwards each name must show exactly the incarnation that is due, never a mixture of two.
+ * retention has ended. Afterwards each name must show exactly the incarnation that is due, never a mixture of two.
+ * If the cluster has no memory for tombstones, what a minority created may be set aside instead, but never a claim.
  */
 import type { KubeObject } from '../../src/api/object.js';
 import { upToOf, WATERMARK_OBJECT } from '../../src/store/replication/watermark.js';
 import { stampMs } from '../../src/store/stamp.js';
 import type { SimCluster, SimPeer } from '../simulator/sim-cluster.js';
 import { configMap, keyOf, NAMESPACE, requestOf, type Clients } from './clients.js';
+import { setAsideAt } from './checks.js';
 import { bringDown, bringUp, type Fault, type FaultContext } from './faults.js';
 import type { Trait } from './trait.js';
 
@@ -44,16 +46,22 @@ export class Absences implements Trait {
   ];
   readonly wholeFaults: readonly Fault[] = [];
   private sequence = 0;
+  /** The peers that will return to a majority. */
+  private apart: readonly SimPeer[] = [];
   /** The incarnations that a name may show in the end, by `resource/name`. */
   private readonly due = new Map<string, readonly (Content | undefined)[]>();
-  /** Objects written just before an absence: their deletion may be lost, but they return whole. */
-  private readonly mayReturn = new Map<string, Content>();
+  /** The uids of the ConfigMaps that were created on a side which later meets a majority. */
+  private readonly mayBeSetAside = new Set<string | undefined>();
 
   constructor(
     private readonly cluster: SimCluster,
     private readonly clients: Clients,
     private readonly wanders = false,
   ) {}
+
+  private get isMemoryShort(): boolean {
+    return this.cluster.options.settings?.tombstoneBytes?.() === 0;
+  }
 
   beforeMending(): void {}
 
@@ -63,11 +71,12 @@ export class Absences implements Trait {
 
   finish(): void {
     const { replica } = this.cluster.peers[0] as SimPeer;
-    for (const [key, due] of this.due) {
+    const setAside = setAsideAt(replica);
+    if (!this.isMemoryShort && setAside.length > 0) this.problems.push('objects were set aside without need');
+    for (const [key, allowed] of this.due) {
       const [resource = '', name = ''] = key.split('/');
-      const shown = essence(replica.get(keyOf(resource, name)) as Content | undefined);
-      const old = this.mayReturn.get(key);
-      const allowed = old && shown === essence(old) ? [old, ...due] : due;
+      const saved = setAside.find(({ metadata }) => metadata.name === name && this.mayBeSetAside.has(metadata.uid));
+      const shown = essence((replica.get(keyOf(resource, name)) ?? saved) as Content | undefined);
       if (!allowed.map(essence).includes(shown)) {
         this.problems.push(`${key} is ${shown}, and should be ${allowed.map(essence).join(' or ')}`);
       }
@@ -98,11 +107,13 @@ export class Absences implements Trait {
     // The absence may begin right after a write, which peers show before their disks have it and no note covers.
     const late = random.int(2) === 0 ? `${CLAIMS}/late-${round}` : undefined;
     if (late) {
-      this.mayReturn.set(late, await this.create(rest[0], late));
+      await this.create(rest[0], late);
       await this.create(rest[0], `configmaps/last-${round}`);
       names.push({ key: late, through: rest[0], isReused: random.int(2) === 0 });
     }
 
+    const setAsideBefore = setAsideAt(rest[0].replica).length;
+    this.apart = away;
     note(`absence ${away.map(({ id }) => id).join('')} ${isOff ? 'off' : 'cut'}`);
     if (isOff) for (const peer of away) await bringDown(context, peer);
     cluster.network.partition([away, rest].map((side) => side.map(({ id }) => id)));
@@ -129,12 +140,16 @@ export class Absences implements Trait {
       await this.until(() => cluster.isWhole(back));
     }
     cluster.network.heal();
+    this.apart = [];
+    if (isOff && setAsideAt(rest[0].replica).length > setAsideBefore)
+      this.problems.push('a peer that was switched off had objects set aside');
   }
 
   /** The peers regroup at random every few weeks, so that objects reach a peer by way of others, long after they were written. */
   private async wandering(context: FaultContext): Promise<void> {
     const { cluster, random, note } = context;
     await this.calm(context);
+    this.apart = cluster.peers;
     for (let round = 0; round < 5; round++) {
       const groups: SimPeer[][] = [[], [], []];
       for (const peer of cluster.peers) groups[random.int(groups.length)]?.push(peer);
@@ -144,11 +159,21 @@ export class Absences implements Trait {
       cluster.network.heal();
       cluster.network.partition(ids);
       await this.until(() => sides.every((side) => cluster.isSettled(side)));
-      for (const [peer] of sides) await this.create(peer, `${CLAIMS}/carried-${++this.sequence}`);
+      for (const [peer] of sides) {
+        // A side deletes what it may have received by way of others.
+        const held = [...this.due.keys()].filter((key) =>
+          peer.replica.get(keyOf(...(key.split('/') as [string, string]))),
+        );
+        const doomed = held[random.int(2 * held.length + 1)];
+        if (doomed) await this.remove(peer, doomed);
+        for (const resource of [CLAIMS, 'configmaps'])
+          await this.create(peer, `${resource}/carried-${++this.sequence}`);
+      }
       await this.forget(sides, 10 * DAY_MS);
       await this.shareEverything();
     }
     cluster.network.heal();
+    this.apart = [];
     this.clients.resume();
   }
 
@@ -172,17 +197,25 @@ export class Absences implements Trait {
     await cluster.clock.sleep(CONTACT_MS);
   }
 
-  /** Lets time pass until each of the sides has forgotten its deletions so far. */
+  /** Lets the retention pass. A side then collects its tombstones only if it has all peers or is short of memory. */
   private async forget(sides: readonly (readonly [SimPeer, ...SimPeer[]])[], ms: number): Promise<void> {
+    const collectedMs = ({ replica }: SimPeer) => stampMs(upToOf(replica.get(WATERMARK_OBJECT)));
+    // The watermark stops at the last deletion, which must be later than all other writes on any clock.
+    const untilMs = (sides[0]?.[0].life?.clock.nowMs() ?? 0) + DAY_MS;
+    for (const peer of this.cluster.peers) peer.jump(2 * DAY_MS);
     for (const [peer] of sides) {
       const key = `configmaps/passing-${++this.sequence}`;
       await this.create(peer, key);
       await this.remove(peer, key);
     }
-    const untilMs = (sides[0]?.[0].life?.clock.nowMs() ?? 0) + DAY_MS;
     for (const peer of this.cluster.peers) peer.jump(ms);
-    const collectedMs = ({ replica }: SimPeer) => stampMs(upToOf(replica.get(WATERMARK_OBJECT)));
-    await this.until(() => sides.flat().every((peer) => collectedMs(peer) > untilMs));
+    const hasCollected = (peer: SimPeer) => collectedMs(peer) > untilMs;
+    if (this.isMemoryShort || sides[0]?.length === this.cluster.peers.length) {
+      await this.until(() => sides.flat().every(hasCollected));
+      return;
+    }
+    await this.cluster.clock.sleep(1_000);
+    if (sides.flat().some(hasCollected)) this.problems.push('tombstones were collected while a peer was away');
   }
 
   private async create(peer: SimPeer, key: string): Promise<Content> {
@@ -191,6 +224,7 @@ export class Absences implements Trait {
     const object = resource === CLAIMS ? claim(name, mark) : configMap(name, { [mark]: '' });
     const created = await this.write(peer, { verb: 'create', resource, name: '', object });
     this.due.set(key, [created]);
+    if (resource !== CLAIMS && this.apart.includes(peer)) this.mayBeSetAside.add(created.metadata.uid);
     return created;
   }
 

@@ -1,5 +1,6 @@
 /** What must hold at the end of a history, and all the time. Every failure is one line of text. */
 import type { KubeObject } from '../../src/api/object.js';
+import { SET_ASIDE_NOTE } from '../../src/api/skein/set-aside.js';
 import { RevisionGone, type StoreEvent } from '../../src/store/object-store.js';
 import { jsonTextOf } from '../../src/store/object-text.js';
 import type { Life, SimCluster, SimPeer } from '../simulator/sim-cluster.js';
@@ -222,6 +223,13 @@ type Fields = {
   data?: Record<string, string>;
   spec?: { template: { spec: { containers: { env?: { name: string }[] }[] } } };
 };
+
+/** The objects that merges have set aside and reported. */
+export function setAsideAt(replica: SimPeer['replica']): KubeObject[] {
+  const note = replica.get({ group: '', resource: 'configmaps', ...SET_ASIDE_NOTE });
+  const waiting = note ? replica.conflicts.filter(({ setAside }) => setAside === note.metadata.uid) : [];
+  return waiting.map(({ conflict }) => conflict.dropped[0]?.value as KubeObject);
+}
 
 /** Acknowledged writes are in the end state. `strict`: there was no split, so all are, in order. */
 export function checkOperations(operations: readonly Operation[], peer: SimPeer, strict: boolean): string[] {

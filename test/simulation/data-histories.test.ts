@@ -2,11 +2,18 @@
  * No fault or command destroys data: seeded histories of whole agents whose pods write to volumes. `SEED=n` replays one with its
  * logs, `SKEIN_HISTORY_SCALE` sets how many run, and `FIRST=n` where they begin. The histories with workers and key rotation have seeds
  * of their own, and so have those with promotions and demotions, and with passwords and salvages: `SEED=wn`, `rn` and `dn` replay one.
+ * `SEED=tn` replays one without memory for tombstones.
  */
 import assert from 'node:assert/strict';
 import { historyCount } from '../support/history-count.js';
 import { runDoubtHistory } from './data/doubts.js';
-import { runDataHistory, runRoleHistory, runWorkerHistory, type DataHistory } from './data/history.js';
+import {
+  runDataHistory,
+  runRoleHistory,
+  runTombstoneHistory,
+  runWorkerHistory,
+  type DataHistory,
+} from './data/history.js';
 
 const say = (line: string) => process.stdout.write(`${line}\n`);
 const only = process.env['SEED'];
@@ -14,6 +21,7 @@ const count = historyCount(40);
 const workerCount = historyCount(6);
 const roleCount = historyCount(2);
 const doubtCount = historyCount(6);
+const tombstoneCount = historyCount(6);
 const first = Number(process.env['FIRST'] ?? 1);
 /** The outcomes that a run must reach, each from the number of histories at which it cannot be missing by chance. */
 const COVERAGE = { kept: 20, erased: 20, 'crowd-trash': 40, takeovers: 200, retained: 200, 'kept-with-witness': 100 };
@@ -31,8 +39,10 @@ describe('data histories', function () {
 
   if (only !== undefined) {
     it(`seed ${only}`, async () => {
-      const run = { w: runWorkerHistory, r: runRoleHistory, d: runDoubtHistory }[only.charAt(0)] ?? runDataHistory;
-      const result = await run(Number(only.replace(/^[wrd]/, '')), (ms, peer, level, message, fields) =>
+      const run =
+        { w: runWorkerHistory, r: runRoleHistory, d: runDoubtHistory, t: runTombstoneHistory }[only.charAt(0)] ??
+        runDataHistory;
+      const result = await run(Number(only.replace(/^[wrdt]/, '')), (ms, peer, level, message, fields) =>
         say(`${ms.toFixed(1).padStart(9)} ${peer} ${level} ${message} ${fields ? JSON.stringify(fields) : ''}`),
       );
       assert.deepEqual(result.problems, []);
@@ -58,11 +68,27 @@ describe('data histories', function () {
     assert.deepEqual((await runWorkerHistory(31505143)).problems, [], 'SEED=w31505143');
   });
 
+  it('keep the objects of those histories without memory for tombstones too', async () => {
+    const extras = { lacksMemory: true };
+    for (const seed of [28470619, 28470777, 28470806, 344069, 28470114, 31505925])
+      assert.deepEqual((await runDataHistory(seed, undefined, extras)).problems, [], `seed ${seed}`);
+    assert.deepEqual((await runWorkerHistory(31505143, undefined, extras)).problems, [], 'seed w31505143');
+  });
+
   it(`keep them intact on workers and through key rotations in ${workerCount} histories`, () =>
     check(runWorkerHistory, 'w', workerCount, WORKER_COVERAGE));
 
   it(`keep them intact through promotions and demotions in ${roleCount} histories`, () =>
     check(runRoleHistory, 'r', roleCount, ROLE_COVERAGE));
+
+  it(`keep them intact without memory for tombstones in ${tombstoneCount} histories`, () =>
+    check(runTombstoneHistory, 't', tombstoneCount, { 'set-aside': 60 }));
+
+  it('keep them intact when a merge sets objects aside', async () => {
+    const { problems, outcomes } = await runTombstoneHistory(6);
+    assert.deepEqual(problems, [], 'SEED=t6');
+    assert.ok(outcomes['set-aside'], 'SEED=t6 sets nothing aside any more: pin another seed');
+  });
 
   it('finish a demotion whose machine loses power before it has joined as a worker', async () => {
     assert.deepEqual((await runRoleHistory(20596047)).problems, [], 'SEED=r20596047');

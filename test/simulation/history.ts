@@ -39,12 +39,16 @@ const LOSSY_CONVERGENCE_MS = 10_000;
  * each outages of up to minutes, and partitions that regroup for weeks. Every 64th has only hiccups.
  */
 function traitOf(seed: number): TraitName {
+  if (lacksMemory(seed)) return seed % 256 === 22 ? 'absences' : 'wandering';
   if (seed % 128 === 38) return 'absences';
   if (seed % 256 === 102) return 'wandering';
   if (seed % 256 === 70) return 'outages';
   if (seed % 64 === 3) return 'hiccups';
   return ({ 5: 'upgrades', 7: 'removals' } as const)[seed % 8] ?? 'none';
 }
+/** Every 128th history has such absences or partitions with no memory to keep tombstones past their retention. */
+const lacksMemory = (seed: number) => seed % 128 === 22;
+
 export type TraitName = 'none' | 'upgrades' | 'removals' | 'absences' | 'wandering' | 'outages' | 'hiccups';
 
 /** Most faults last a second or two, so only a shorter hold than the default lets both sides write and then merge. */
@@ -91,6 +95,7 @@ function clusterFor(
       ...(holdMs === undefined ? {} : { holdMs }),
       // Every fourth one compresses its log and the objects' changes at once.
       ...(seed % 4 === 0 ? { residentBytes: 0 } : {}),
+      ...(lacksMemory(seed) ? { tombstoneBytes: () => 0 } : {}),
       ...topology?.options.settings,
     },
     disk: { tears: (key) => key.startsWith(FRAME_RANGE[0]) },

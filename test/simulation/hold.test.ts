@@ -1,5 +1,6 @@
 /** A group without a quorum holds its requests: who waits and for how long, and that a short fault leaves no trace. */
 import assert from 'node:assert/strict';
+import { LEAVING_MS } from '../../src/store/replication/hold-state.js';
 import { SIM_SETTINGS, type SimPeer } from '../simulator/sim-cluster.js';
 import { keyOf, requestOf } from './clients.js';
 import { runHistory } from './history.js';
@@ -61,6 +62,35 @@ describe('a group without a majority', function () {
       stage.peer(1).crash({ silent });
       assert.equal(await timing(stage, stage.peer(2)), silent ? 'after the hold' : 'at once');
     }
+  });
+
+  it('takes no write while it expects its removal, even after a restart, until a majority has kept it', async () => {
+    const stage = await Stage.of(3, 1);
+    const { cluster } = stage;
+    const peer = stage.peer(2);
+    const restartAlone = async () => {
+      cutOff(stage, [peer]);
+      peer.crash({ powerLoss: true });
+      await cluster.until(peer.start());
+    };
+    await cluster.until(peer.replica.expectRemoval());
+    await restartAlone();
+    await assert.rejects(stage.create(peer, 'lost'), /no sequencer/);
+    cluster.network.heal();
+    await stage.until(() => cluster.isSettled(), 'settling');
+    await cluster.clock.run(LEAVING_MS + FAILOVER_MS);
+    await restartAlone();
+    assert.equal(await timing(stage, peer), 'after the hold');
+  });
+
+  it('goes on alone after all if it is started in safe mode', async () => {
+    const stage = await Stage.of(2, 1, 0, { settings: { cancelsLeaving: true } });
+    const peer = stage.peer(1);
+    await stage.cluster.until(peer.replica.expectRemoval());
+    cutOff(stage, [peer]);
+    peer.crash();
+    await stage.cluster.until(peer.start());
+    assert.equal(await timing(stage, peer), 'after the hold');
   });
 
   it('starts counting again after a pause of its own', async () => {

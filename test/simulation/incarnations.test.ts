@@ -72,7 +72,7 @@ describe('a merge of objects whose identity matters', function () {
     });
 
   beforeEach(async () => {
-    cluster = new SimCluster({ seed: 21, peers: 3 });
+    cluster = new SimCluster({ seed: 21, peers: 3, settings: { tombstoneBytes: () => 0 } });
     await cluster.found();
     await write(0, creation('namespaces', { apiVersion: 'v1', kind: 'Namespace', metadata: { name: NAMESPACE } }));
   });

@@ -3,7 +3,7 @@
  * (docs/internals/adr/0021). A removed machine comes back as another peer, with an empty disk.
  */
 import { REVOKED_PEERS, revokedPeerKey } from '../../src/store/replication/revoked-peer.js';
-import { quorum } from '../../src/store/replication/view.js';
+import { quorum } from '../../src/store/replication/quorum.js';
 import type { Life, SimCluster, SimPeer } from '../simulator/sim-cluster.js';
 import type { Clients, Operation } from './clients.js';
 import type { Fault, FaultContext } from './faults.js';

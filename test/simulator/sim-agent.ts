@@ -77,6 +77,8 @@ export interface WholeClusterOptions extends Omit<SimClusterOptions, 'process' |
   readonly workers?: number;
   /** The peers take part in key rotations. */
   readonly rotation?: boolean;
+  /** Tombstones have no share of memory, so they are collected even while a peer is away. */
+  readonly lacksMemory?: boolean;
   /** Machines can be promoted and demoted. */
   readonly roleChanges?: boolean;
   /** Adds parts to each agent. */
@@ -94,7 +96,7 @@ function createAgent(
   machine: SimMachine,
   { kubelets, isDiskFull, ...surroundings }: Surroundings & { readonly isDiskFull: () => boolean },
   keys: SimKeys,
-  { settings, extend, feature, rotation: rotates, roleChanges, witnesses }: WholeClusterOptions,
+  { settings, extend, feature, rotation: rotates, roleChanges, witnesses, lacksMemory }: WholeClusterOptions,
 ): SimAgent {
   const { id, clock, random, log, transport, disk, mayFound } = parts;
   const base = { clock, random, log, metrics: noMetrics };
@@ -119,6 +121,7 @@ function createAgent(
     disk,
     witnesses ? SEAL : undefined,
   );
+  if (lacksMemory) Object.defineProperty(store.quota, 'tombstoneBytes', { value: 0 });
   const { replica, writes } = store;
   const pipeline = createApiPipeline({ ...base, registry, store: replica, writes, clusterSecret: CLUSTER_SECRET });
   const frontProxy = {

@@ -129,7 +129,7 @@ export function planObjects(
   );
   const objects: PlannedObject[] = [];
   for (const one of own) {
-    const { name = '', uid = '', ownerReferences: owners = [] } = one.object.metadata;
+    const { name = '' } = one.object.metadata;
     const isClaim = isOf(one, PERSISTENTVOLUMECLAIMS);
     if ((claim !== undefined && !(isClaim && name === claim)) || isDerived(one, selecting)) continue;
     const changed = isClaim
@@ -137,11 +137,29 @@ export function planObjects(
       : { object: renewed(one, namespace, toNamespace) };
     if (!changed) continue;
     const object = placed(changed.object, toNamespace, toClaim ?? name);
-    const version = object.apiVersion?.split('/').at(-1) ?? '';
-    const resource = { group: one.group, version, resource: one.resource, kind: object.kind ?? '', namespaced: true };
-    objects.push({ resource, object, uid, owners, managers: managersOf(one.object), volume: changed.volume });
+    objects.push({ ...planned(one, object), volume: changed.volume });
   }
-  return objects.sort((a, b) => rankOf(a.resource) - rankOf(b.resource));
+  return objects.sort(byRank);
+}
+
+/** Plans objects of any namespace, or of none, to be created again in their places. None of them may be a claim. */
+export function planAsNew(stored: readonly StoredObject[]): PlannedObject[] {
+  const wanted = stored.filter((one) => !one.object.metadata.deletionTimestamp && !isDerived(one, new Set()));
+  const objects = wanted.map((one) => {
+    const { namespace, name = '' } = one.object.metadata;
+    return planned(one, placed(renewed(one, namespace ?? '', namespace ?? ''), namespace, name));
+  });
+  return objects.sort(byRank);
+}
+
+const byRank = (a: PlannedObject, b: PlannedObject) => rankOf(a.resource) - rankOf(b.resource);
+
+function planned(from: StoredObject, object: KubeObject): PlannedObject {
+  const { uid = '', ownerReferences: owners = [] } = from.object.metadata;
+  const version = object.apiVersion?.split('/').at(-1) ?? '';
+  const namespaced = object.metadata.namespace !== undefined;
+  const resource = { group: from.group, version, resource: from.resource, kind: object.kind ?? '', namespaced };
+  return { resource, object, uid, owners, managers: managersOf(from.object) };
 }
 
 /** The patches that give a created object its owners, under their new uids, and its field managers. */

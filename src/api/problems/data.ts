@@ -10,6 +10,7 @@ import { scheduleWarnings, unacceptedBy, unsavedText } from '../backups/summary.
 import { isReady } from '../readiness.js';
 import { CONFIGMAPS, LEASES, NODES, PERSISTENTVOLUMES } from '../resource.js';
 import { SALVAGE_NOTE } from '../skein/salvage.js';
+import { SET_ASIDE_NOTE } from '../skein/set-aside.js';
 import { writeLeaseName } from '../storage/claims.js';
 import { copyStateOf } from '../storage/current-copies.js';
 import { oneLine, someOf } from './text.js';
@@ -128,6 +129,21 @@ export const restoreProblems = ({ list }: World): Problem[] =>
         cause: restore.status?.message ?? 'It is starting.',
         remedy: restoreRemedy(restore),
         isSilent: true,
+      }),
+    );
+
+export const setAsideProblems = ({ list }: World): Problem[] =>
+  list(CONFIGMAPS, SET_ASIDE_NOTE.namespace)
+    .filter(({ metadata }) => metadata.name === SET_ASIDE_NOTE.name)
+    .map(({ data }) =>
+      problem({
+        rule: 'ObjectsSetAside',
+        about: CLUSTER,
+        severity: 'warning',
+        summary: 'has set objects aside',
+        cause: `A peer returned after a long partition, and the cluster cannot tell whether ${data?.['objects'] ?? 'some'} of its objects had been deleted meanwhile.`,
+        remedy:
+          'List them with `skein conflicts --set-aside`. Then run `skein conflicts --restore`, or `skein conflicts --dismiss` to do without them.',
       }),
     );
 

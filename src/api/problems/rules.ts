@@ -4,7 +4,14 @@
  */
 import { errorText } from '../../base/log.js';
 import { certificateRule } from './certificates.js';
-import { backupProblems, copyProblems, restoreProblems, salvageProblems, unsavedProblems } from './data.js';
+import {
+  backupProblems,
+  copyProblems,
+  restoreProblems,
+  salvageProblems,
+  setAsideProblems,
+  unsavedProblems,
+} from './data.js';
 import { eventProblems } from './events.js';
 import { isolationProblems, releaseProblems } from './fleet.js';
 import { gitProblems } from './git.js';
@@ -24,6 +31,7 @@ export function allRules(local: Rule = () => []): Rule {
     unsaved: unsavedProblems,
     restores: restoreProblems,
     salvage: salvageProblems,
+    setAside: setAsideProblems,
     events: eventProblems,
     copies: copyProblems,
     workloads: workloadProblems,

@@ -20,4 +20,6 @@ export interface ListedConflict {
   readonly kept: ListedValue;
   readonly dropped: readonly ListedValue[];
   readonly merged: string;
+  /** If the dropped value is an object that was set aside: the uid of the note that reported it (`set-aside.ts`). */
+  readonly setAside?: string;
 }

@@ -11,6 +11,7 @@ import { UsageError } from '../failure.js';
 import { columns } from '../printers/columns.js';
 import { jsonText } from '../printers/documents.js';
 import { ServedResources } from '../resources.js';
+import { readNote, removeNote, restoreObjects } from '../set-aside.js';
 import { parseTargets, resolveTargets, type TargetWords } from '../targets.js';
 
 interface Conflicts {
@@ -20,6 +21,9 @@ interface Conflicts {
 interface Flags extends ConnectionFlags {
   readonly namespace?: string;
   readonly since?: string;
+  readonly setAside?: boolean;
+  readonly restore?: boolean;
+  readonly dismiss?: boolean;
   readonly output?: 'json' | 'wide';
 }
 
@@ -37,10 +41,49 @@ export function configure(command: Command, context: CliContext): void {
         'Output format: wide adds writer, partition and time; json has the full values',
       ).choices(['wide', 'json']),
     )
+    .option('--set-aside', 'Only the objects that were set aside when a peer returned after a long partition')
+    .addOption(new Option('--restore', 'Create the objects that were set aside again').conflicts(['output', 'dismiss']))
+    .addOption(new Option('--dismiss', 'Stop reporting the objects that were set aside').conflicts('output'))
     .action(async (args: string[], flags: Flags) => {
-      const answer = await ask(args, flags, context);
-      context.stdout.write(flags.output === 'json' ? jsonText(answer) : text(answer, flags.output === 'wide'));
+      if (flags.restore || flags.dismiss) return settle(args, flags, context);
+      const answer = await (flags.setAside ? askSetAside : ask)(args, flags, context);
+      const { items } = answer;
+      context.stdout.write(flags.output === 'json' ? jsonText({ items }) : text(answer, flags.output === 'wide'));
     });
+}
+
+const selectsAll = (args: readonly string[], { namespace, since }: Flags) =>
+  args.length === 0 && namespace === undefined && since === undefined;
+
+/** The note is read first, so that the list has every object that it counts. */
+async function askSetAside(args: readonly string[], flags: Flags, context: CliContext) {
+  const { client } = await connect(flags, context);
+  const note = await readNote(client);
+  const listed = await ask(args, flags, context);
+  const items = listed.items.filter(({ setAside }) => note && setAside === note.metadata.uid);
+  const counted = Number(note?.data?.['objects']);
+  if (selectsAll(args, flags) && items.length < counted)
+    context.stderr.write(
+      `Warning: the cluster has only ${items.length} of the ${counted} objects that were set aside\n`,
+    );
+  return { client, note, items };
+}
+
+async function settle(args: readonly string[], flags: Flags, context: CliContext): Promise<void> {
+  const isAll = selectsAll(args, flags);
+  if (flags.dismiss && !isAll) throw new UsageError('--dismiss applies to all objects that were set aside');
+  const { client, note, items } = await askSetAside(args, flags, context);
+  if (!note || (!isAll && items.length === 0)) {
+    context.stdout.write(`No ${isAll ? '' : 'such '}objects are set aside.\n`);
+    return;
+  }
+  const existing = flags.restore ? await restoreObjects(client, items, context) : 0;
+  if (!isAll || existing > 0) {
+    context.stdout.write('When you have all that you need, run `skein conflicts --dismiss`.\n');
+    return;
+  }
+  await removeNote(client, note);
+  context.stdout.write('No objects are set aside any more.\n');
 }
 
 async function ask(args: readonly string[], flags: Flags, context: CliContext): Promise<Conflicts> {

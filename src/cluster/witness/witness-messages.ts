@@ -138,7 +138,10 @@ export const FROM_WITNESS: Allowlist = {
     contacts: 'plain',
     // A witness's records are not always merged, so what it has seen does not count as seen here.
     seen: 'omit',
-    buried: 'plain',
+    // A witness deletes objects only by their tombstones.
+    collected: 'omit',
+    lacks: 'omit',
+    buried: 'omit',
     next: 'plain',
     last: 'plain',
   },

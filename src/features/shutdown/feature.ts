@@ -3,7 +3,7 @@ import { NODES } from '../../api/resource.js';
 import type { Clock } from '../../base/clock.js';
 import type { PeerAttributes } from '../../cluster/liveness.js';
 import type { Feature } from '../feature.js';
-import { holdsMajority } from '../../store/replication/peer-registry.js';
+import { holdsMajority } from '../../store/replication/quorum.js';
 import type { Replica } from '../../store/replication/replica.js';
 import { shutdownWarnings } from './condition.js';
 import type { PeerRoles } from './parts.js';

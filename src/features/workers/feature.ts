@@ -41,8 +41,12 @@ export interface Workers extends Feature {
 /** A peer that is being demoted restarts then at the latest: it may not hear of its removal. */
 export const DEMOTION_MS = 20_000;
 
-export function beginDemotion(replica: WorkersParts['replica'], clock: Clock, restart: () => void): Cancel {
-  replica.expectRemoval();
+export async function beginDemotion(
+  replica: WorkersParts['replica'],
+  clock: Clock,
+  restart: () => void,
+): Promise<Cancel> {
+  await replica.expectRemoval();
   return clock.timer(DEMOTION_MS, restart);
 }
 
@@ -128,7 +132,7 @@ export function createWorkers(
     if (!peers().some(({ id, liveness }) => id !== peerMesh.selfId && liveness === 'alive'))
       throw conflict({ group: 'skein.dev', resource: 'peers' }, nodeName, 'no other full peer is running');
     await prepareDemotion(config.dataDir, token);
-    cancels.push(beginDemotion(replica, base.clock, () => parts.onFailure(new RoleChange('worker'))));
+    cancels.push(await beginDemotion(replica, base.clock, () => parts.onFailure(new RoleChange('worker'))));
   }
 
   return {

@@ -5,9 +5,10 @@
  * What belongs to the peers of the old cluster stays behind: who is registered, what was deleted and how far deletions
  * are forgotten. A restored cluster has peers of its own, and none of them can be late.
  */
+import { SET_ASIDE_NOTE } from '../../api/skein/set-aside.js';
 import type { Disk } from '../disk.js';
 import type { Position } from '../log-entry.js';
-import { parseKey } from '../object-store.js';
+import { keyString, parseKey } from '../object-store.js';
 import type { ObjectRecord } from '../record.js';
 import { isLive, type HeldRecord } from '../packed-record.js';
 import { REGISTRY_OBJECT } from '../replication/peer-registry.js';
@@ -23,9 +24,12 @@ export const REVISION_GAP = 1_000_000_000;
 /** Records written in one batch. */
 const BATCH = 256;
 
+/** This note reports merge conflicts, which no backup has. */
+const SET_ASIDE_KEY = keyString({ group: '', resource: 'configmaps', ...SET_ASIDE_NOTE });
+
 /** What every peer shows, and nothing of the peers themselves. */
 export const belongsInBackup = (record: HeldRecord): boolean =>
-  isLive(record) && parseKey(record.key).group !== REGISTRY_OBJECT.group;
+  isLive(record) && record.key !== SET_ASIDE_KEY && parseKey(record.key).group !== REGISTRY_OBJECT.group;
 
 /** Whatever leads next has a higher epoch than anybody had before. */
 export const startAfter = ({ revision, epoch }: Position): Position => ({

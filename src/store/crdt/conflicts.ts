@@ -104,16 +104,23 @@ function owns(set: FieldSet | undefined, steps: readonly string[]): boolean {
 const newestStamp = ({ parts }: ObjectRecord): Stamp =>
   [parts.metadata, parts.spec, parts.status].reduce((a, b) => (a > b ? a : b));
 
-function whole(sides: Sides, side: 'ours' | 'theirs'): ConflictValue {
-  const record = sides[side];
+function whole(record: ObjectRecord, side: OneSide): ConflictValue {
   if (!record.value) return { atMs: stampMs(record.version), side };
   return { value: record.value, atMs: stampMs(newestStamp(record)), ...ownerOf(record.value, []), side };
 }
 
 /** Describes the conflict when one side's whole object wins over the other's, because one of them deleted it. */
 export function conflictOfObjects(sides: Sides, kept: 'ours' | 'theirs'): Conflict {
-  return { path: '', kept: whole(sides, kept), dropped: [whole(sides, kept === 'ours' ? 'theirs' : 'ours')] };
+  const lost = otherSide(kept);
+  return { path: '', kept: whole(sides[kept], kept), dropped: [whole(sides[lost], lost)] };
 }
+
+/** Describes an object that was left out of a merge. No write won over it, so the kept value has no time. */
+export const conflictOfOmission = (theirs: ObjectRecord, ours: ObjectRecord | undefined): Conflict => ({
+  path: '',
+  kept: { ...(ours?.value && { value: ours.value }), side: 'ours' },
+  dropped: [whole(theirs, 'theirs')],
+});
 
 type Part = 'metadata' | 'spec' | 'status';
 

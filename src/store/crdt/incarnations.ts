@@ -26,10 +26,10 @@ export interface Meeting {
   readonly leading: OneSide;
   /** The side whose surviving volumes were initialized with this object. It wins a conflict whole. */
   readonly withData?: OneSide | undefined;
-  /** For each side, the stamp up to which the other side has seen its objects. */
-  readonly seenUpTo: Readonly<Record<OneSide, Stamp>>;
-  /** Tombstones up to this stamp may have expired on one of the sides. */
-  readonly collected: Stamp;
+  /** For each side, whether the other side has certainly applied the creation of its incarnation. */
+  readonly isShared: Readonly<Record<OneSide, boolean>>;
+  /** For each side, the stamp up to which it has collected its tombstones. */
+  readonly collected: Readonly<Record<OneSide, Stamp>>;
 }
 
 const BOTH = ['ours', 'theirs'] as const;
@@ -50,7 +50,7 @@ export function mergeIncarnations(sides: Sides, policy: KindPolicy, version: Sta
   }
   const deleted = BOTH.find((side) => wasDeleted(sides, side, rule, meeting));
   if (deleted) return replaced(sides, otherSide(deleted));
-  const forgotten = BOTH.find((side) => wasDeletedAndForgotten(sides, side, meeting));
+  const forgotten = BOTH.find((side) => wasSucceeded(sides, side, meeting));
   if (forgotten) {
     const { record, conflicts } = replaced(sides, otherSide(forgotten));
     // This is recorded again for the next peer of that side, which cannot detect that it was away once the first is
@@ -69,17 +69,17 @@ export function mergeIncarnations(sides: Sides, policy: KindPolicy, version: Sta
  * deleted too. An older one may as well have been created on the other side of a partition, so for data that is not
  * enough.
  */
-function wasDeleted(sides: Sides, side: OneSide, { holdsData }: IdentityRule, { seenUpTo }: Meeting): boolean {
+function wasDeleted(sides: Sides, side: OneSide, { holdsData }: IdentityRule, { isShared }: Meeting): boolean {
   const { birth } = sides[side];
   const { buried } = sides[otherSide(side)];
-  return birth === buried || (birth < buried && (!holdsData || birth <= seenUpTo[side]));
+  return birth === buried || (birth < buried && (!holdsData || isShared[side]));
 }
 
-/** The other side once had this incarnation, and now has one that it created since: it deleted this one in between. */
-function wasDeletedAndForgotten(sides: Sides, side: OneSide, { seenUpTo, collected }: Meeting): boolean {
+/** The other side applied this incarnation's creation, and has a later one now. The tombstone between them is gone. */
+function wasSucceeded(sides: Sides, side: OneSide, { isShared, collected }: Meeting): boolean {
   const other = otherSide(side);
   const [old, recent] = [sides[side].birth, sides[other].birth];
-  return old < recent && old <= seenUpTo[side] && old <= collected && recent > seenUpTo[other];
+  return old < recent && old <= collected[other] && isShared[side] && !isShared[other];
 }
 
 /**

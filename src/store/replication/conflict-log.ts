@@ -8,7 +8,9 @@
  */
 import { hash } from 'node:crypto';
 import { stringifyJson } from '../../base/json.js';
+import { rfc3339 } from '../../base/clock.js';
 import type { KubeObject } from '../../api/object.js';
+import { SET_ASIDE_NOTE, setAsideNote } from '../../api/skein/set-aside.js';
 import type { Conflict } from '../crdt/conflicts.js';
 import { keyString, readerOf, type ObjectKey, type ObjectReader, type WriteTransaction } from '../object-store.js';
 
@@ -19,9 +21,16 @@ export interface ConflictLimits {
   readonly bytes: number;
 }
 
+/** How much more the list can take. */
+export interface ConflictRoom extends ConflictLimits {
+  /** Whether an earlier merge has recorded this conflict, which then needs no room. */
+  has(key: string, conflict: Conflict): boolean;
+}
+
 export const CONFLICT_LIMITS: ConflictLimits = { values: 2_000, bytes: 16 * 2 ** 20 };
 
 const PLACE = { group: 'internal.skein.dev', resource: 'mergeconflicts', namespace: '' };
+const NOTE: ObjectKey = { group: '', resource: 'configmaps', ...SET_ASIDE_NOTE };
 
 /** What a merge overrode on one object. */
 export interface MergeReport {
@@ -35,6 +44,8 @@ export interface MergeReport {
    * counted but not reported.
    */
   readonly isDerived: boolean;
+  /** The object waits for an administrator to restore or dismiss it. */
+  readonly isSetAside?: boolean;
 }
 
 export interface MergeConflict extends KubeObject {
@@ -44,6 +55,8 @@ export interface MergeConflict extends KubeObject {
   readonly mergedAtMs: number;
   readonly parts: MergeReport['parts'];
   readonly conflict: Conflict;
+  /** If the object was set aside: the uid of the note that reports it. */
+  readonly setAside?: string;
   /** What this counts for within {@link ConflictLimits.bytes}. */
   readonly bytes: number;
 }
@@ -65,14 +78,16 @@ export const isTold = ({ isDerived }: MergeReport, { path }: Conflict) =>
 interface Kept {
   readonly name: string;
   readonly atMs: number;
+  readonly setAside: string | undefined;
   readonly bytes: number;
 }
 
 const olderFirst = (a: Kept, b: Kept): number => a.atMs - b.atMs || (a.name < b.name ? -1 : 1);
 
-const keptOf = ({ metadata, mergedAtMs, bytes }: MergeConflict): Kept => ({
+const keptOf = ({ metadata, mergedAtMs, bytes, setAside }: MergeConflict): Kept => ({
   name: metadata.name ?? '',
   atMs: mergedAtMs,
+  setAside,
   bytes,
 });
 
@@ -100,6 +115,30 @@ export class ConflictLog {
     return news.filter(({ conflicts }) => conflicts.length > 0);
   }
 
+  /** Objects that are set aside may take half of the list, so that other conflicts are still recorded. */
+  roomToSetAside(transaction: WriteTransaction): ConflictRoom {
+    this.load(transaction);
+    const waiting = [...this.waiting(transaction)];
+    return {
+      values: this.limits.values / 2 - waiting.length,
+      bytes: waiting.reduce((free, { bytes }) => free - bytes, this.limits.bytes / 2),
+      has: (key, conflict) => transaction.get(keyOf(nameOf(key, conflict))) !== undefined,
+    };
+  }
+
+  /** The objects that are set aside, and neither restored nor dismissed. */
+  private waiting(transaction: WriteTransaction): ReadonlySet<Kept> {
+    const uid = transaction.get(NOTE)?.metadata.uid;
+    return new Set(uid === undefined ? [] : this.kept?.filter(({ setAside }) => setAside === uid));
+  }
+
+  /** Counts one more object in the note, and returns the note's uid. */
+  private addToNote(transaction: WriteTransaction, newUid: string): string {
+    const { uid = newUid, creationTimestamp = rfc3339(transaction.nowMs) } = transaction.get(NOTE)?.metadata ?? {};
+    transaction.put(NOTE, setAsideNote(uid, creationTimestamp, this.waiting(transaction).size + 1));
+    return uid;
+  }
+
   /** A record of the list came in with a merge. */
   add(value: KubeObject): void {
     const one = keptOf(value as MergeConflict);
@@ -112,7 +151,7 @@ export class ConflictLog {
     this.bytes = this.kept.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  private noteOne(transaction: WriteTransaction, { key, parts }: MergeReport, conflict: Conflict): boolean {
+  private noteOne(transaction: WriteTransaction, { key, parts, isSetAside }: MergeReport, conflict: Conflict): boolean {
     const name = nameOf(key, conflict);
     if (transaction.get(keyOf(name))) return false;
     const noted: MergeConflict = {
@@ -123,7 +162,8 @@ export class ConflictLog {
       mergedAtMs: transaction.nowMs,
       parts,
       conflict,
-      bytes: JSON.stringify(conflict).length,
+      ...(isSetAside && { setAside: this.addToNote(transaction, name) }),
+      bytes: stringifyJson(conflict).length,
     };
     transaction.put(keyOf(name), noted);
     this.insert(keptOf(noted));
@@ -141,8 +181,10 @@ export class ConflictLog {
 
   private makeRoom(transaction: WriteTransaction): void {
     const { limits, kept = [] } = this;
+    const waiting = this.waiting(transaction);
     while (kept.length > limits.values || this.bytes > limits.bytes) {
-      const oldest = kept.shift();
+      const index = kept.findIndex((one) => !waiting.has(one));
+      const [oldest] = index < 0 ? [] : kept.splice(index, 1);
       if (!oldest) return;
       this.bytes -= oldest.bytes;
       transaction.delete(keyOf(oldest.name));

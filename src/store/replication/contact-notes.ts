@@ -1,11 +1,22 @@
 /**
- * Notes until when this peer was in sync with each other one; see `watermark.ts`. A note covers only writes that are
- * some seconds older than itself. It is saved whenever it comes to cover more, because in a quiet cluster no later
- * write would take it to the disk. After that a quiet peer writes nothing.
+ * Notes until when this peer was in sync with each other one. A merge uses the notes to decide which conflicts it
+ * reports, which objects in doubt may be new, and which evictions a majority made.
+ *
+ * A note covers only writes that are some seconds older than itself. It is saved whenever it comes to cover more,
+ * because in a quiet cluster no later write would take it to the disk. After that a quiet peer writes nothing.
  */
-import { stampMs } from '../stamp.js';
+import { laterStamp, NO_STAMP, stampMs, type Stamp } from '../stamp.js';
 import type { ReplicaContext } from './context.js';
-import { LAG_MS } from './watermark.js';
+import { stampAt } from './watermark.js';
+
+/** A voter that is lost may lack the writes of this many milliseconds. */
+const LAG_MS = 5_000;
+
+/** Returns until when a peer was in sync with any of `others`, by the peer's records. */
+export function commonUntil(contacts: Readonly<Record<string, Stamp>>, others: readonly string[]): Stamp {
+  const last = others.map((peer) => contacts[peer] ?? NO_STAMP).reduce(laterStamp, NO_STAMP);
+  return last === NO_STAMP ? NO_STAMP : stampAt(stampMs(last) - LAG_MS);
+}
 
 export class ContactNotes {
   /** The end of the log and the peers at the last note. */

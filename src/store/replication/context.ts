@@ -11,7 +11,7 @@ import { CONFLICT_LIMITS, type ConflictLimits, type MergeReport } from './confli
 import type { Message } from './messages.js';
 import type { ReplicaState } from './replica-state.js';
 import type { ReplicaStorage } from './storage.js';
-import type { AckPolicy } from './view.js';
+import type { AckPolicy } from './quorum.js';
 
 /** What a replica needs of the network; made of a transport and a membership by the agent. */
 export interface PeerNetwork {
@@ -79,6 +79,8 @@ export interface ReplicaOptions {
   readonly handoverPauseMs: number;
   /** How long a group without a quorum holds requests before it goes on alone, in milliseconds. */
   readonly holdMs: number;
+  /** A peer that expected its removal in an earlier run stops expecting it, and so may go on alone again. */
+  readonly cancelsLeaving?: boolean;
   /** How long a request waits for a sequencer and its answer, in milliseconds. A hold adds `holdMs`. */
   readonly requestMs: number;
   /** How long requests still wait for a sequencer to appear once this peer is about to end, in milliseconds. */

@@ -12,18 +12,18 @@
 import { compareEpochs, NO_EPOCH, sameEpoch, type Epoch } from '../log-entry.js';
 import { laterStamp, NO_STAMP, type Stamp } from '../stamp.js';
 import { CaughtUp } from './caught-up.js';
-import { ContactNotes } from './contact-notes.js';
+import { commonUntil, ContactNotes } from './contact-notes.js';
 import type { ReplicaContext } from './context.js';
 import { DiskDelay } from './disk-delay.js';
 import { Hold } from './hold.js';
 import type { LeaderTerm } from './leader-term.js';
 import { Lineage } from './lineage.js';
-import { holdsMajority, MAJORITY_SETTLE_MS, REGISTRY_KEY, registryOf } from './peer-registry.js';
+import { MAJORITY_SETTLE_MS, REGISTRY_KEY, registryOf } from './peer-registry.js';
+import { acknowledgersOf, holdsMajority } from './quorum.js';
 import { READ_LEASE_MS } from './read-lease.js';
 import { isRevoked } from './revoked-peer.js';
 import { majorityRtt } from './placement.js';
-import { acknowledgers, type Component, type PeerState, type RoleHolder, type View } from './view.js';
-import { commonUntil } from './watermark.js';
+import type { Component, PeerState, RoleHolder, View } from './view.js';
 
 export type ReplicaMode = 'idle' | 'candidate' | 'leading' | 'following';
 
@@ -96,7 +96,7 @@ export class ElectionState {
   ) {
     this.diskDelay = new DiskDelay(context.clock);
     this.contacts = new ContactNotes(context);
-    this.hold = new Hold(context);
+    this.hold = new Hold(context, (error) => this.fail(error));
     this.lineage = new Lineage(context.state);
   }
 
@@ -178,6 +178,7 @@ export class ElectionState {
     const { view, hold, context } = this;
     hold.observe(view, this.term?.registry);
     const isHolding = !view && !hold.permits(context.alive());
+    if (isHolding) hold.noteHeld();
     if (isHolding === this.isHolding) return;
     this.isHolding = isHolding;
     this.hasHeld ||= isHolding;
@@ -222,9 +223,8 @@ export class ElectionState {
   get majorityRttMs(): number | undefined {
     const { view, context } = this;
     if (!view || context.isWitness(context.self)) return undefined;
-    const others = acknowledgers(view.voters, (peer) => context.isWitness(peer)).filter(
-      (peer) => peer !== context.self,
-    );
+    const { peers } = acknowledgersOf(view.voters, (peer) => context.isWitness(peer), 'majority');
+    const others = peers.filter((peer) => peer !== context.self);
     return majorityRtt(others.map((peer) => context.rttMs?.(peer)));
   }
 

@@ -46,6 +46,7 @@ export class Election {
     if (now < electionState.standFromMs) return;
     const alive = this.participants();
     if (!electionState.hold.permits(this.electorsAmong(alive))) {
+      electionState.hold.noteHeld();
       // The order of succession counts from when an election becomes possible.
       electionState.idleSinceMs = now;
       return;
@@ -231,7 +232,10 @@ export class Election {
       case 'lead':
         if (electionState.hold.permits([context.self, ...outcome.heads.keys()])) {
           this.lead(candidacy.epoch, outcome.heads, candidacy.component !== null);
-        } else electionState.becomeIdle('too few peers answered', this.waitAfterRefusal('overtaken'));
+        } else {
+          electionState.hold.noteHeld();
+          electionState.becomeIdle('too few peers answered', this.waitAfterRefusal('overtaken'));
+        }
     }
   }
 

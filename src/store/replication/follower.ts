@@ -10,7 +10,7 @@ import type { Message, SyncMessage } from './messages.js';
 import { readFrame } from './storage.js';
 import { SyncClient } from './sync-client.js';
 import type { View } from './view.js';
-import { commonUntil, commonWithAll } from './watermark.js';
+import { commonUntil } from './contact-notes.js';
 
 export class Follower {
   private readonly syncClient: SyncClient;
@@ -25,8 +25,7 @@ export class Follower {
       () => electionState.formerVoters.flatMap((peer) => context.nameOf(peer) ?? []),
       () => {
         const voters = (electionState.followedView?.voters ?? []).filter((peer) => peer !== self);
-        const { contacts = {} } = storage.current;
-        return { withAny: commonUntil(contacts, voters), withAll: commonWithAll(contacts, voters) };
+        return commonUntil(storage.current.contacts ?? {}, voters);
       },
       (from, position) => this.onInstalled(from, position),
       (error) => electionState.fail(error),

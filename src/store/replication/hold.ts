@@ -1,12 +1,13 @@
 /**
  * Decides when a group without a quorum may go on alone. Until then it elects no sequencer and its requests wait, so a
  * short fault leaves one history and nothing to merge. A group that has gone on alone does not wait again before it has
- * had a quorum.
+ * had a quorum. `hold-state.ts` has the states; this class gives them their events, and saves `leaving`.
  */
 import { keyString } from '../object-store.js';
 import type { ReplicaContext } from './context.js';
-import { holdsMajority, REGISTRY_KEY, registryOf, type PeerRegistry } from './peer-registry.js';
-import { isQuorum } from './quorum.js';
+import { isWaitOver, nextHoldState, type HoldEvent, type HoldState } from './hold-state.js';
+import { REGISTRY_KEY, registryOf, type PeerRegistry } from './peer-registry.js';
+import { holdsMajority, isQuorum } from './quorum.js';
 import { revokedPeerKey } from './revoked-peer.js';
 import type { View } from './view.js';
 
@@ -14,45 +15,57 @@ import type { View } from './view.js';
 const PAUSE_MS = 1_000;
 
 export class Hold {
-  private isAlone = false;
-  /** Since when this peer has been running without a quorum; monotonic milliseconds. */
-  private sinceMs: number | undefined;
-  private awakeMs = -Infinity;
+  private state: HoldState = { name: 'quorate' };
   /** When this peer last had to wait for others; monotonic milliseconds. */
   heldMs = -Infinity;
-  /** This peer expects to be removed, after which no peer would accept what it has written alone. */
-  isLeaving = false;
 
-  constructor(private readonly context: ReplicaContext) {}
+  constructor(
+    private readonly context: ReplicaContext,
+    private readonly onDiskFailure: (error: unknown) => void,
+  ) {}
 
   start(): void {
-    this.isAlone = !isQuorum(this.registry, this.context.storage.current.peers);
-    this.observe(undefined);
+    const { leaving, peers } = this.context.storage.current;
+    if (leaving && !this.context.options.cancelsLeaving) {
+      this.context.log.warn(
+        'this peer was being demoted: it serves requests only with a majority, or with --safe-mode',
+      );
+      this.apply('removal-expected');
+    } else this.apply(isQuorum(this.registry, peers) ? 'no-view' : 'minority');
+  }
+
+  /** Resolves when the state `leaving` is on disk. */
+  expectRemoval(): Promise<void> {
+    this.apply('removal-expected');
+    return this.context.storage.setLeaving(true);
   }
 
   /** Must be called with every tick and every change of the view. */
   observe(view: View | undefined, registry = this.registry): void {
-    const nowMs = this.wake();
-    const hasQuorum = view !== undefined && isQuorum(registry, view.voters);
-    if (view) this.isAlone = !hasQuorum && !view.strict;
-    // A follower leaves the counting to its sequencer.
-    const isCounting = !view || (!hasQuorum && view.epoch.leader === this.context.self);
-    this.sinceMs = isCounting ? (this.sinceMs ?? nowMs) : undefined;
+    const { storage } = this.context;
+    const event = this.eventOf(view, registry);
+    this.apply(event);
+    if (event === 'leads-too-few') this.noteHeld();
+    if (storage.current.leaving && this.state.name !== 'leaving') storage.setLeaving(false).catch(this.onDiskFailure);
+  }
+
+  /** Records that requests are waiting for more peers, which extends their deadlines. */
+  noteHeld(): void {
+    this.heldMs = this.context.clock.monotonicMs();
   }
 
   /** Whether these peers may serve requests without the others. */
   permits(group: readonly string[], registry = this.registry): boolean {
-    const { context } = this;
-    const { holdMs } = context.options;
+    const { context, state } = this;
+    if (!registry) return true;
     // The other half can commit the removal of the tie-breaker.
-    if (this.isLeaving && registry) return holdsMajority(registry, group) || this.isBeingRemoved;
-    if (holdMs === 0 || this.isAlone || !registry || isQuorum(registry, group)) return true;
-    if (registry.peers.every(({ id }) => group.includes(id) || context.isStopped(id))) return true;
-    if (this.isBeingRemoved) return true;
-    const nowMs = this.wake();
-    if (nowMs - (this.sinceMs ?? nowMs) >= holdMs) return true;
-    this.heldMs = nowMs;
-    return false;
+    if (state.name === 'leaving') return holdsMajority(registry, group) || this.isBeingRemoved;
+    return (
+      isQuorum(registry, group) ||
+      isWaitOver(state, context.clock.monotonicMs(), context.options.holdMs) ||
+      registry.peers.every(({ id }) => group.includes(id) || context.isStopped(id)) ||
+      this.isBeingRemoved
+    );
   }
 
   /** See {@link View.strict}. */
@@ -73,11 +86,16 @@ export class Hold {
     return registryOf(this.context.state.table.record(REGISTRY_KEY));
   }
 
-  /** Returns the time. A peer that was paused has not looked for the others, so it starts counting again. */
-  private wake(): number {
+  private eventOf(view: View | undefined, registry: PeerRegistry | undefined): HoldEvent {
+    if (!view) return 'no-view';
+    if (holdsMajority(registry, view.voters)) return 'majority';
+    if (isQuorum(registry, view.voters)) return 'half';
+    if (!view.strict) return 'minority';
+    return view.epoch.leader === this.context.self ? 'leads-too-few' : 'follows-too-few';
+  }
+
+  private apply(event: HoldEvent): void {
     const { clock, options } = this.context;
-    const nowMs = clock.monotonicMs();
-    if (this.sinceMs !== undefined && nowMs - this.awakeMs > options.restMs + PAUSE_MS) this.sinceMs = nowMs;
-    return (this.awakeMs = nowMs);
+    this.state = nextHoldState(this.state, event, clock.monotonicMs(), options.restMs + PAUSE_MS);
   }
 }

@@ -14,7 +14,7 @@ import { sameEpoch, type Epoch, type LoggedReply, type Position } from '../log-e
 import type { Revision } from '../object-store.js';
 import type { ObjectRecord } from '../record.js';
 import { withSeen, type SeenWrites } from '../seen-writes.js';
-import { CONFLICT_KIND, ConflictLog, isTold, type MergeReport } from './conflict-log.js';
+import { CONFLICT_KIND, ConflictLog, isTold, type ConflictRoom, type MergeReport } from './conflict-log.js';
 import type { ReplicaContext } from './context.js';
 import { Executions, type Answer } from './executions.js';
 import { Feeds, type FeedEvents } from './feeds.js';
@@ -22,7 +22,6 @@ import type { Hold } from './hold.js';
 import type { Lineage } from './lineage.js';
 import { LogWriter } from './log-writer.js';
 import {
-  holdsMajority,
   isSettled,
   nextRegistry,
   REGISTRY_KEY,
@@ -30,12 +29,12 @@ import {
   type PeerRegistry,
   type MajorityStanding,
 } from './peer-registry.js';
-import { isQuorum, reachedByQuorum } from './quorum.js';
+import { commitIndex, holdsMajority, isQuorum, majorityOf, quorumOf, reachedBy } from './quorum.js';
 import { ReadLease } from './read-lease.js';
 import { isRevoked } from './revoked-peer.js';
 import { TermEnded, Waiters } from './waiters.js';
-import { watermark, WATERMARK_KEY, WATERMARK_OBJECT } from './watermark.js';
-import { acknowledgers, assignRoles, quorum, type PeerState, type RoleHolder, type View } from './view.js';
+import { TombstoneCollector } from './tombstone-collector.js';
+import { assignRoles, type PeerState, type RoleHolder, type View } from './view.js';
 
 /**
  * The minimum number of revisions skipped when a registered peer cannot be asked what it has, because its log may have
@@ -77,6 +76,7 @@ export class LeaderTerm {
   /** The registry that needed no next step when it was last checked, under the view at that time. */
   private tended: PeerRegistry | undefined;
   private readonly conflicts: ConflictLog;
+  private readonly collector: TombstoneCollector;
   private stood: MajorityStanding | undefined;
   private over = false;
   /** During a handover: writes are sent back, and their peers try again. */
@@ -112,6 +112,7 @@ export class LeaderTerm {
       byMajority: (revision) => this.byMajority(revision),
     });
     this.conflicts = new ConflictLog(context.options.conflicts);
+    this.collector = new TombstoneCollector(context.state, this.writer, (peer) => this.persistedBy(peer));
     this.feeds = new Feeds(context, epoch, () => this.current, {
       onDiverged: (peer) => events.onDiverged(peer),
       onSyncVoid: (peer) => events.onSyncVoid(peer),
@@ -201,7 +202,7 @@ export class LeaderTerm {
   private confirmedRound(roundOf: (peer: string) => number): number {
     const { strict, voters } = this.current;
     if (!strict) return Infinity;
-    return reachedByQuorum(this.registry, (peer) => {
+    return reachedBy(quorumOf(this.registry), (peer) => {
       if (!voters.includes(peer)) return 0;
       const state = this.memory.peerStates.get(peer);
       // A peer of an older build cannot be asked.
@@ -222,9 +223,7 @@ export class LeaderTerm {
 
   /** The revision up to which the log is on the disks of a majority of the registered peers. */
   private get majorityRevision(): Revision {
-    const peers = this.registry?.peers ?? [];
-    const onDisk = peers.map(({ id }) => this.persistedBy(id)).toSorted((a, b) => b - a);
-    return onDisk[Math.floor(peers.length / 2)] ?? 0;
+    return reachedBy(majorityOf(this.registry), (peer) => this.persistedBy(peer));
   }
 
   private persistedBy(peer: string): Revision {
@@ -234,14 +233,6 @@ export class LeaderTerm {
   private settleMajorityWaiters(): void {
     if (!this.waiters.awaitsMajority) return;
     this.waiters.settleMajority(this.majorityRevision, !holdsMajority(this.registry, this.current.voters));
-  }
-
-  private moveWatermark(): void {
-    const isPeerAway = this.registry?.peers.some(({ id }) => !this.current.voters.includes(id)) ?? true;
-    const upTo = this.isPending(WATERMARK_KEY) ? undefined : this.context.state.nextWatermark(isPeerAway);
-    if (!upTo) return;
-    this.writer.put(WATERMARK_OBJECT, watermark(upTo));
-    this.writer.flush();
   }
 
   /** Level-triggered: writes the next step of the registry, if there is one. */
@@ -308,6 +299,11 @@ export class LeaderTerm {
     const { seen } = this.context.state;
     if (withSeen(seen, theirs) !== seen) this.writer.writeSeen(theirs);
     return this.merge([], replies);
+  }
+
+  /** See {@link ConflictLog.roomToSetAside}. */
+  roomToSetAside(): ConflictRoom {
+    return this.conflicts.roomToSetAside(this.writer.transaction());
   }
 
   private note(reports: readonly MergeReport[]): void {
@@ -408,7 +404,7 @@ export class LeaderTerm {
    * nothing, too.
    */
   tick(all: boolean): void {
-    this.moveWatermark();
+    this.collector.tick(this.current, this.registry);
     this.executions.expire();
     // A peer may have come back with another build before it was missed.
     this.tended = undefined;
@@ -429,11 +425,16 @@ export class LeaderTerm {
   private advance(): void {
     if (this.over) return;
     const { state, options } = this.context;
-    const counted = acknowledgers(this.current.voters, (peer) => this.context.isWitness(peer));
-    const onDisk = counted.map((peer) => this.persistedBy(peer)).toSorted((a, b) => b - a);
-    const stored = onDisk[quorum(onDisk.length, options.ack) - 1] ?? 0;
-    // Most acknowledgements commit nothing, and need no count of the registered peers.
-    const revision = stored > state.applied.revision ? Math.min(stored, this.commitLimit) : stored;
+    const revision = commitIndex({
+      registry: this.registry,
+      view: this.current,
+      ack: options.ack,
+      committed: state.applied.revision,
+      termStart: this.termStartRevision,
+      isMerging: this.mergedUpTo > state.applied.revision,
+      isWitness: (peer) => this.context.isWitness(peer),
+      persistedBy: (peer) => this.persistedBy(peer),
+    });
     this.settleMajorityWaiters();
     this.tendRegistry();
     if (revision <= state.applied.revision) return;
@@ -443,15 +444,6 @@ export class LeaderTerm {
     this.writer.flushWhenBatchIsFull();
     if (!this.writer.isGathering) this.feeds.tell(revision);
     this.waiters.acknowledge(revision);
-  }
-
-  private get commitLimit(): Revision {
-    if (!this.current.strict) return Infinity;
-    // The members that would complete the quorum can vote only after their merge is committed.
-    if (this.mergedUpTo > this.context.state.applied.revision && this.lacksVoters) return Infinity;
-    const revision = reachedByQuorum(this.registry, (peer) => this.persistedBy(peer));
-    // Entries of earlier terms are safe only behind one of this term (Ongaro, 3.6.2).
-    return revision >= this.termStartRevision ? revision : 0;
   }
 
   /** A write that a merge committed along with its own is answered only once the voters are a quorum again. */

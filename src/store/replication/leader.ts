@@ -10,8 +10,8 @@ import type { Message, SyncMessage } from './messages.js';
 import { LeaderTerm, type LeaderTermEvents } from './leader-term.js';
 import { isRevoked } from './revoked-peer.js';
 import { SyncServer } from './sync-server.js';
-import { holdsMajority } from './peer-registry.js';
-import { canAcknowledgeWithout, compareComponents, componentOf, type Component, type PeerState } from './view.js';
+import { canAcknowledgeWithout, holdsMajority } from './quorum.js';
+import { compareComponents, componentOf, type Component, type PeerState } from './view.js';
 
 export class Leader {
   private syncServer: SyncServer | undefined;
@@ -99,6 +99,7 @@ export class Leader {
     const alive = context.alive();
     const remaining = term.view.members.filter((peer) => alive.includes(peer));
     if (!electionState.hold.permits(remaining, term.registry)) {
+      electionState.hold.noteHeld();
       electionState.becomeIdle('too few peers are left');
       return;
     }

@@ -28,13 +28,23 @@ export function mergeStages(
   return [first, [...others, ...ofPods]].map((stage) => stage.flatMap(place)).filter((stage) => stage.length > 0);
 }
 
-/** Returns a function that gives a record after its namespace and owners, without those that it has given before. */
-function withParents(offered: readonly ObjectRecord[]): (record: ObjectRecord) => ObjectRecord[] {
+/** Returns a function that finds a record's namespace and owners among the offered ones. */
+export function parentsAmong(offered: readonly ObjectRecord[]): (record: ObjectRecord) => ObjectRecord[] {
   const parents = new Map<string | undefined, ObjectRecord>();
   for (const record of offered) {
     if (record.value) parents.set(record.value.metadata.uid, record);
     if (record.key.startsWith('/namespaces/')) parents.set(record.key, record);
   }
+  return ({ value }) => {
+    const { namespace = '', ownerReferences } = value?.metadata ?? {};
+    const names = [`/namespaces//${namespace}`, ...(ownerReferences ?? []).map(({ uid }) => uid)];
+    return names.flatMap((name) => parents.get(name) ?? []);
+  };
+}
+
+/** Returns a function that gives a record after its namespace and owners, without those that it has given before. */
+function withParents(offered: readonly ObjectRecord[]): (record: ObjectRecord) => ObjectRecord[] {
+  const parentsOf = parentsAmong(offered);
   const seen = new Set<ObjectRecord>();
   return (start) => {
     const ordered: ObjectRecord[] = [];
@@ -46,11 +56,7 @@ function withParents(offered: readonly ObjectRecord[]): (record: ObjectRecord) =
       if (seen.has(record)) continue;
       seen.add(record);
       stack.push({ record, isReady: true });
-      const { namespace = '', ownerReferences } = record.value?.metadata ?? {};
-      for (const name of [`/namespaces//${namespace}`, ...(ownerReferences ?? []).map(({ uid }) => uid)]) {
-        const parent = parents.get(name);
-        if (parent) stack.push({ record: parent, isReady: false });
-      }
+      for (const parent of parentsOf(record)) stack.push({ record: parent, isReady: false });
     }
     return ordered;
   };

@@ -11,6 +11,7 @@ import type { Stamp } from '../stamp.js';
 import type { RecordState } from '../digest-tree.js';
 import type { PackedRecords } from '../pack.js';
 import type { Component, PeerState, View } from './view.js';
+import type { Collected } from './watermark.js';
 
 export type Message =
   /** Reports which sequencer the sender follows; sent on contact, on change and periodically. */
@@ -141,7 +142,11 @@ type SyncStep =
       readonly contacts?: Readonly<Record<string, Stamp>>;
       /** In the last offer: the writes that the peer's state includes. Earlier builds omit it. */
       readonly seen?: SeenWrites;
-      /** Keys and versions of what was deleted in the peer's part, which has forgotten that. */
+      /** In the last offer: the peer's watermark. Earlier builds omit it. */
+      readonly collected?: Collected;
+      /** The wanted keys of which the peer has no record, not even a tombstone. Earlier builds omit it. */
+      readonly lacks?: readonly string[];
+      /** What earlier builds use in place of `lacks`: the keys and versions that the peer's side has deleted. */
       readonly buried?: readonly (readonly [key: string, version: Stamp])[];
       /** This part of the differences has been offered completely, and the next one is requested. */
       readonly next?: true;

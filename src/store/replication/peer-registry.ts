@@ -15,6 +15,7 @@ import { FIRST_FORMAT } from '../formats.js';
 import { compareEpochs, sameEpoch, type Epoch } from '../log-entry.js';
 import { keyString, type ObjectKey, type Revision } from '../object-store.js';
 import type { ObjectRecord } from '../record.js';
+import { holdsMajority } from './quorum.js';
 
 export interface RegisteredPeer {
   readonly id: string;
@@ -65,15 +66,6 @@ export const foundedRegistry = (peers: readonly RegisteredPeer[], epoch: Epoch):
   peers,
   epoch,
 });
-
-/**
- * Whether more than half of the registered peers are among `voters`. Without a registry that is unknown, so the result
- * is false.
- */
-export function holdsMajority(registry: PeerRegistry | undefined, voters: readonly string[]): boolean {
-  if (!registry) return false;
-  return registry.peers.filter(({ id }) => voters.includes(id)).length * 2 > registry.peers.length;
-}
 
 /**
  * How long a majority that was lost must be back before it counts: informers first have to deliver what the merge

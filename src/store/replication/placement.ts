@@ -1,5 +1,5 @@
 /** Which peer should be the sequencer, by round-trip times. Pure. */
-import { quorum } from './view.js';
+import { quorum } from './quorum.js';
 
 /** A move must save at least this many milliseconds, and this share of the round trip. */
 const LEAST_GAIN_MS = 15;

@@ -8,6 +8,7 @@ import { meterMemory, shareOf } from '../../base/memory-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { WorkSlices } from '../../base/work-slices.js';
 import { errorText, type Logger } from '../../base/log.js';
+import { SALVAGE_KEY } from '../backup/salvaged-store.js';
 import { formatOf, unseal, type Frame, type Position } from '../log-entry.js';
 import type { DigestTree } from '../digest-tree.js';
 import type { DiskOperation } from '../disk.js';
@@ -31,7 +32,7 @@ import { levelOf, REGISTRY_KEY, type PeerRegistry } from './peer-registry.js';
 import type { ReplicaStorage } from './storage.js';
 import { TableContents } from '../table-contents.js';
 import { Tombstones } from './tombstones.js';
-import { upToOf, WATERMARK_KEY } from './watermark.js';
+import { collectedOf, upToOf, WATERMARK_KEY, type Collected } from './watermark.js';
 
 /** How much of the log is kept beyond its limits for peers that currently need it. */
 export const HELD_LOG_BYTES = 64 * 2 ** 20;
@@ -51,7 +52,7 @@ export interface StateLimits extends TableLimits {
   readonly logFrames: number;
   /** Answers remembered for retries. */
   readonly replies: number;
-  /** How long a deletion is remembered, in milliseconds. */
+  /** How long a deletion is remembered while no peer is away, in milliseconds. */
   readonly tombstoneRetentionMs: number;
   /** How long changed records wait before they are written, in milliseconds. */
   readonly flushDelayMs: number;
@@ -475,14 +476,21 @@ export class ReplicaState {
   /** Up to where deletions may be forgotten now, when there are enough of them beyond the present mark. */
   nextWatermark(isPeerAway: boolean): Stamp | undefined {
     const { tombstoneRetentionMs, tombstoneBytes } = this.limits;
-    // A merge relies on the retention, so memory shortens it only while no merge is to come.
-    const limitBytes = isPeerAway ? Infinity : (tombstoneBytes?.() ?? shareOf('tombstones'));
-    const next = this.tombstones.horizon(this.deps.clock.nowMs(), tombstoneRetentionMs, limitBytes);
+    const limitBytes = tombstoneBytes?.() ?? shareOf('tombstones');
+    const nowMs = this.deps.clock.nowMs();
+    const next = isPeerAway
+      ? this.tombstones.excessHorizon(nowMs, tombstoneRetentionMs, limitBytes)
+      : this.tombstones.horizon(nowMs, tombstoneRetentionMs, limitBytes);
     return next !== undefined && next > this.collectedUpTo ? next : undefined;
   }
 
+  /** What a merge may conclude from the watermark: nothing in a salvaged store, whose missing objects may be lost. */
+  get collected(): Collected {
+    return collectedOf(this.table.get(SALVAGE_KEY) ? undefined : this.table.get(WATERMARK_KEY));
+  }
+
   /** Deletions with stamps up to here are forgotten. */
-  get collectedUpTo(): Stamp {
+  private get collectedUpTo(): Stamp {
     return upToOf(this.table.get(WATERMARK_KEY));
   }
 }

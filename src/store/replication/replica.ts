@@ -33,13 +33,14 @@ import { Election } from './election.js';
 import { Follower } from './follower.js';
 import { Leader } from './leader.js';
 import { encodeMessage, formatFor } from './messages.js';
-import { holdsMajority, REGISTRY_OBJECT, type PeerRegistry, type MajorityStanding } from './peer-registry.js';
+import { REGISTRY_OBJECT, type PeerRegistry, type MajorityStanding } from './peer-registry.js';
+import { canAcknowledgeWithout, holdsMajority } from './quorum.js';
 import { MessageRouter } from './message-router.js';
 import { ReplicaState, type StateLimits } from './replica-state.js';
 import { Requests } from './requests.js';
 import { openStore, type StoreDamage } from './repair.js';
 import { ReplicaStorage } from './storage.js';
-import { canAcknowledgeWithout, type View } from './view.js';
+import type { View } from './view.js';
 import { WitnessOffers } from './witness-offers.js';
 
 export type { ReplicaMode };
@@ -247,9 +248,12 @@ export class Replica implements Service, ObjectStore {
     return this.electionState.mode;
   }
 
-  /** Until its next start, this peer serves requests only with a majority: it may not hear of its removal. */
-  expectRemoval(): void {
-    this.electionState.hold.isLeaving = true;
+  /**
+   * From now on this peer serves requests only with a majority, because it may not hear of its removal. Resolves when
+   * that also holds after a restart.
+   */
+  expectRemoval(): Promise<void> {
+    return this.electionState.hold.expectRemoval();
   }
 
   /** The cluster's registered peers, as this peer knows them; undefined before it knows any. */

@@ -47,6 +47,8 @@ export interface StoredMeta {
   readonly peers: readonly string[];
   /** What was here was damaged, and nothing has come from the other peers yet: this is no cluster's state. */
   readonly rebuilding?: true;
+  /** This peer expects its removal; see `hold-state.ts`. Earlier builds ignore it. */
+  readonly leaving?: boolean;
   /** When this peer was last in sync with each other one; absent in stores of earlier builds. */
   readonly contacts?: Readonly<Record<string, Stamp>>;
   /** The writes that the records include. Earlier builds do not advance it. */
@@ -211,6 +213,10 @@ export class ReplicaStorage {
 
   async setPeers(peers: readonly string[]): Promise<void> {
     await this.writeMeta({ peers }, [], true);
+  }
+
+  async setLeaving(leaving: boolean): Promise<void> {
+    await this.writeMeta({ leaving }, [], true);
   }
 
   /** Written with whatever is written next: an older note only means that more is kept in a merge. */

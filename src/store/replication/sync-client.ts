@@ -15,7 +15,7 @@ import { endsToCompare } from './divergence.js';
 import { REGISTRY_KEY, registryOf } from './peer-registry.js';
 import type { RecordsView } from './replica-state.js';
 import { SyncSequence } from './sync-sequence.js';
-import { wasForgotten } from './watermark.js';
+import { collectedOf } from './watermark.js';
 
 /** Answers handed over, so that a retry of a request that only this side saw is not executed again. */
 const REPLIES_OFFERED = 1_000;
@@ -28,7 +28,7 @@ interface Offer {
   readonly wanted: ReadonlySet<string> | undefined;
   /** Sent with the first of its messages. */
   wants: readonly string[];
-  buried: readonly (readonly [key: string, version: Stamp])[];
+  lacking: readonly RecordState[];
   /** There is no other part. */
   readonly isLast: boolean;
 }
@@ -41,6 +41,7 @@ export class SyncClient {
   private view: RecordsView | undefined;
   /** The writes that the state included when the session began. */
   private seen: SeenWrites = [];
+  private collected = collectedOf(undefined);
   /** Answers that go with the last part, once all records are on their way; and those that went. */
   private unsentReplies: LoggedReply[] | undefined;
   private replies: LoggedReply[] = [];
@@ -53,11 +54,8 @@ export class SyncClient {
     private readonly context: ReplicaContext,
     /** Returns the names of the nodes in the partition that this peer comes from. */
     private readonly homes: () => readonly string[],
-    /**
-     * Returns until when this peer was in sync with any, and with all, of the peers that are in sync with the
-     * sequencer.
-     */
-    private readonly common: () => { readonly withAny: Stamp; readonly withAll: Stamp },
+    /** Returns until when this peer was in sync with any of the sequencer's voters. */
+    private readonly common: () => Stamp,
     /** Called when the state durably equals the sequencer's at this position. */
     private readonly onInstalled: (from: string, position: Position) => void,
     private readonly onFailure: (error: unknown) => void,
@@ -115,6 +113,7 @@ export class SyncClient {
     const { state } = this.context;
     this.view = state.withTail();
     this.seen = state.seen;
+    this.collected = state.collected;
     const majority = registryOf(this.recordOf(REGISTRY_KEY))?.epoch;
     this.say(from, {
       t: 'sync-digest',
@@ -166,7 +165,8 @@ export class SyncClient {
     }
     const wants = entries.filter(isOther).map(([key]) => key);
     const wanted = unknown && new Set(unknown);
-    return { records, sent: 0, wanted, wants, buried: this.forgotten(entries), isLast: last };
+    const lacking = entries.filter(([key]) => !view.held(key));
+    return { records, sent: 0, wanted, wants, lacking, isLast: last };
   }
 
   /** Whether the object lives on a node that this peer's side had. */
@@ -181,16 +181,13 @@ export class SyncClient {
     return contact === 'reached' || this.homes().includes(home);
   }
 
-  private forgotten(entries: readonly RecordState[]): (readonly [string, Stamp])[] {
-    const { state, policies } = this.context;
-    const common = this.common().withAll;
-    return entries.flatMap(([key, text]) => {
+  /** Returns the records that this peer has applied and no longer has, for a sequencer of an earlier build. */
+  private deletedAmong(lacking: readonly RecordState[]): (readonly [string, Stamp])[] {
+    return lacking.flatMap(([key, text]) => {
       const version = text as Stamp;
-      if (this.view?.held(key)) return [];
       const { group, resource } = parseKey(key);
-      const { tombstones } = policies.policyOf(group, resource);
-      const seenUpTo = hasSeen(this.seen, version) ? version : common;
-      return wasForgotten(version, seenUpTo, state.collectedUpTo, tombstones) ? [[key, version] as const] : [];
+      const isCollected = version <= this.collected.upTo || !this.context.policies.policyOf(group, resource).tombstones;
+      return isCollected && hasSeen(this.seen, version) ? [[key, version] as const] : [];
     });
   }
 
@@ -224,9 +221,9 @@ export class SyncClient {
     this.replies.push(...replies);
     const last = isDone && offer.isLast && this.unsentReplies?.length === 0;
     const next = isDone && !offer.isLast;
-    const { wants, buried } = offer;
+    const { wants, lacking } = offer;
     offer.wants = [];
-    offer.buried = [];
+    offer.lacking = [];
     if (last || next) this.offer = undefined;
     this.say(to, {
       t: 'sync-offer',
@@ -235,10 +232,13 @@ export class SyncClient {
       wants,
       replies,
       homes: this.homes(),
-      common: this.common().withAny,
-      buried,
+      common: this.common(),
+      lacks: lacking.map(([key]) => key),
+      buried: this.deletedAmong(lacking),
       ...(next ? { next } : {}),
-      ...(last ? { contacts: this.context.storage.current.contacts ?? {}, seen: this.seen } : {}),
+      ...(last
+        ? { contacts: this.context.storage.current.contacts ?? {}, seen: this.seen, collected: this.collected }
+        : {}),
       last,
     });
   }

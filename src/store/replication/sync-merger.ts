@@ -2,7 +2,6 @@
  * What becomes of the records that a peer brings to a synchronisation: the sequencer's judgement, before anything is
  * written.
  */
-import { SALVAGE_KEY } from '../backup/salvaged-store.js';
 import { conflictsAtHome, conflictsOfLoser, otherSide, type OneSide, type Sides } from '../crdt/conflicts.js';
 import { withGeneration } from '../crdt/generation.js';
 import { withdrawGuess } from '../crdt/guesses.js';
@@ -12,15 +11,20 @@ import type { KindPolicy } from '../kind-policy.js';
 import { sameEpoch } from '../log-entry.js';
 import { keyString, parseKey } from '../object-store.js';
 import { afterDelete, type ObjectRecord } from '../record.js';
-import type { SeenWrites } from '../seen-writes.js';
-import { earlierStamp, laterStamp, NO_STAMP, type Stamp } from '../stamp.js';
+import { predates, type SeenWrites } from '../seen-writes.js';
+import { earlierStamp, laterStamp, NO_STAMP, peerTag, peerTagOf, type Stamp } from '../stamp.js';
 import type { MergeReport } from './conflict-log.js';
+import { commonUntil } from './contact-notes.js';
 import type { ReplicaContext } from './context.js';
 import { DataSides, followsData } from './data-sides.js';
 import { decidedAt, Homes, type OtherSide, type OwnSide } from './homes.js';
 import { compareLines, REGISTRY_KEY, registryOf } from './peer-registry.js';
 import type { LeaderTerm } from './leader-term.js';
-import { orListedIn, seenUpTo, upToOf, wasForgotten, WATERMARK_KEY, type SeenUpTo } from './watermark.js';
+import { sideHistory, whyMissing, type SideHistory } from './missing-objects.js';
+import { holdsMajority } from './quorum.js';
+import { isRevoked } from './revoked-peer.js';
+import { planOmissions, type OfferedObject } from './set-aside.js';
+import { collectedOf, upToOf, WATERMARK_KEY, type Collected } from './watermark.js';
 
 /** What is known of the peer and its part of the cluster. */
 export interface SyncPeer extends OtherSide {
@@ -31,8 +35,9 @@ export interface SyncPeer extends OtherSide {
   readonly met: Stamp;
   /** The writes that the peer's state includes. */
   seen: SeenWrites;
-  readonly buried: (readonly [key: string, version: Stamp])[];
-  /** Objects that were deleted here while the peer was away longer than deletions are remembered. */
+  /** The peer's watermark; undefined from a witness or an earlier build. */
+  collected: Collected | undefined;
+  /** How many objects one side had deleted, although it had collected their tombstones. */
   dropped: number;
   /** Known once the peer has made an offer. */
   theirHomes: ReadonlySet<string>;
@@ -40,11 +45,18 @@ export interface SyncPeer extends OtherSide {
   registry: ObjectRecord | undefined;
 }
 
-/** What this side and the peer have seen of each other's objects. */
-type Seen = Readonly<Record<'here' | 'there', SeenUpTo>>;
+/** What the sequencer writes for a part of a merge. */
+export interface MergeStep {
+  readonly changed: readonly ObjectRecord[];
+  readonly reports: readonly MergeReport[];
+}
+
+const NO_STEP: MergeStep = { changed: [], reports: [] };
+
+type Histories = Readonly<Record<OneSide, SideHistory>>;
 
 export class SyncMerger {
-  private readonly seen = new WeakMap<SyncPeer, Seen>();
+  private readonly histories = new WeakMap<SyncPeer, Histories>();
   private readonly homes = new WeakMap<SyncPeer, Homes>();
   private readonly dataSides = new WeakMap<SyncPeer, DataSides>();
   private readonly namespaceLeaders = new WeakMap<SyncPeer, ReadonlyMap<string, OneSide>>();
@@ -55,24 +67,89 @@ export class SyncMerger {
     private readonly own: OwnSide,
   ) {}
 
+  /** Returns the peer's objects that are saved as conflicts instead of being merged. Only a majority leaves any out. */
+  omissions(newcomer: SyncPeer): MergeReport[] {
+    const { term, context } = this;
+    const history = this.historiesOf(newcomer).ours;
+    if (!holdsMajority(term.registry, term.view.voters) || this.linesOf(newcomer) < 0) return [];
+    const offered = [...newcomer.offered.values()].flatMap((record): OfferedObject[] => {
+      const { key, birth, value } = record;
+      if (!value) return [];
+      const policy = this.policyOf(key);
+      const reason = whyMissing(record, history, policy);
+      const ours = reason === 'new' ? undefined : context.state.table.record(key);
+      // This side cannot have deleted an object if it still has the record of its predecessor.
+      const isMissing = !ours || (ours.birth > birth && ours.buried !== birth);
+      if (isMissing && reason === 'deleted') return [];
+      const isInDoubt = isMissing && reason === 'unknown';
+      return [{ record, ours, policy, isInDoubt, wasShared: isInDoubt && this.wasShared(record, newcomer) }];
+    });
+    if (!offered.some(({ isInDoubt }) => isInDoubt)) return [];
+    const parts = partsOf(newcomer);
+    const brought = [...offered, ...this.claimsMergedEarlier(offered, newcomer)];
+    return planOmissions(brought, term.roomToSetAside()).map(({ record: { key, birth }, conflict }) => {
+      const isSetAside = !history.hasApplied(birth) && !this.isFromBeforeAbsence(birth, newcomer);
+      return { key, parts, conflicts: [conflict], isDerived: false, isSetAside };
+    });
+  }
+
+  /** An interrupted merge may have taken a new claim, which the peer then no longer offers, but not yet its Secret. */
+  private claimsMergedEarlier(offered: readonly OfferedObject[], newcomer: SyncPeer): OfferedObject[] {
+    const { table } = this.context.state;
+    const namespaces = new Set(offered.map(({ record }) => parseKey(record.key).namespace).filter(Boolean));
+    return [...namespaces]
+      .flatMap((namespace) => table.list('', 'persistentvolumeclaims', namespace))
+      .flatMap(({ metadata }) => table.record(`/persistentvolumeclaims/${metadata.namespace}/${metadata.name}`) ?? [])
+      .filter((record) => !this.wasShared(record, newcomer))
+      .map((record) => ({
+        record,
+        ours: record,
+        policy: this.policyOf(record.key),
+        isInDoubt: false,
+        wasShared: false,
+      }));
+  }
+
+  /** Whether this side has applied the object's creation, or both sides' notes say that it had the object as it is. */
+  private wasShared(record: ObjectRecord, newcomer: SyncPeer): boolean {
+    return (
+      this.historiesOf(newcomer).ours.hasApplied(record.birth) ||
+      (this.isFromBeforeAbsence(record.birth, newcomer) &&
+        [record.birth, decidedAt(record)].every((write) => write <= seenByPeer(newcomer) && this.hasMetWriter(write)))
+    );
+  }
+
+  /** False for a write that an absent peer made after its last contact with this one. */
+  private hasMetWriter(write: Stamp): boolean {
+    const { registry, view } = this.term;
+    const { contacts = {} } = this.context.storage.current;
+    return [...(registry?.peers.map(({ id }) => id) ?? []), ...Object.keys(contacts)].every(
+      (id) => view.voters.includes(id) || write <= commonUntil(contacts, [id]) || peerTag(id) !== peerTagOf(write),
+    );
+  }
+
+  /**
+   * Whether the peer had this write before it left, by its times of contact. Such an object is listed as a conflict but
+   * raises no problem, so that a peer which was only switched off returns quietly.
+   */
+  private isFromBeforeAbsence(write: Stamp, { common, contacts = {} }: SyncPeer): boolean {
+    // A peer that has met others since may have received objects of any age from them.
+    const hasMetOthers = commonUntil(contacts, Object.keys(contacts)) > common;
+    return write <= common && !hasMetOthers && predates(write, this.context.state.seen);
+  }
+
   /** What changes here by the peer's records. */
-  merge(
-    offered: readonly ObjectRecord[],
-    newcomer: SyncPeer,
-  ): { readonly changed: readonly ObjectRecord[]; readonly reports: readonly MergeReport[] } {
-    const { state, policies, stamps } = this.context;
+  merge(offered: readonly ObjectRecord[], newcomer: SyncPeer): MergeStep {
+    const { state, stamps } = this.context;
     const homes = this.homesOf(newcomer);
     if (!this.namespaceLeaders.has(newcomer)) this.namespaceLeaders.set(newcomer, this.survivingNamespaces(newcomer));
     const changed: ObjectRecord[] = [];
     const reports: MergeReport[] = [];
-    const parts = { ours: [...newcomer.ourHomes], theirs: [...newcomer.theirHomes] };
-    // What a salvaged store lacks may be lost, not deleted.
-    const collected = state.table.get(SALVAGE_KEY) ? NO_STAMP : state.collectedUpTo;
+    const parts = partsOf(newcomer);
     for (const theirs of offered) {
       stamps.observe(theirs.version);
-      const { group, resource } = parseKey(theirs.key);
       const ours = state.table.record(theirs.key);
-      const policy = policies.policyOf(group, resource);
+      const policy = this.policyOf(theirs.key);
       if (!ours && !theirs.value && !policy.tombstones) continue;
       if (
         !ours &&
@@ -82,11 +159,7 @@ export class SyncMerger {
         changed.push(theirs);
         continue;
       }
-      // A status does not count: a peer that boots alone writes statuses before it hears of any deletion. The creation
-      // does, because a merge can give one object the newest write of another of its name.
-      const isForgotten = (written: Stamp) =>
-        wasForgotten(written, this.seenWith(newcomer).here(written), collected, policy.tombstones);
-      if (!ours && isForgotten(decidedAt(theirs)) && isForgotten(theirs.birth)) {
+      if (!ours && whyMissing(theirs, this.historiesOf(newcomer).ours, policy) === 'deleted') {
         if (theirs.value) newcomer.dropped += 1;
         continue;
       }
@@ -106,6 +179,9 @@ export class SyncMerger {
 
   private judge(sides: Sides, policy: KindPolicy, newcomer: SyncPeer): MergeResult {
     const { ours, theirs } = sides;
+    // The merged state lacks the tombstones that either side has collected.
+    if (ours.key === WATERMARK_KEY)
+      return { record: upToOf(theirs.value) > upToOf(ours.value) ? theirs : ours, conflicts: [] };
     const lines = this.linesOf(newcomer);
     if (this.isMajorityOnly(sides, newcomer)) {
       const newer = lines === 0 ? compareDecisions(theirs, ours) : -lines;
@@ -121,15 +197,15 @@ export class SyncMerger {
     if (homes.isTheirs(ours, theirs, policy)) {
       return { record: theirs, conflicts: conflictsAtHome(sides, 'theirs', policy.withoutGuesses) };
     }
-    const { state, stamps } = this.context;
-    const seen = this.seenWith(newcomer);
+    const { stamps } = this.context;
+    const { ours: here, theirs: there } = this.historiesOf(newcomer);
     const meeting: Meeting = {
       leading:
         this.namespaceLeaders.get(newcomer)?.get(parseKey(ours.key).namespace) ?? (lines < 0 ? 'theirs' : 'ours'),
       withData:
         ours.birth !== theirs.birth && followsData(ours.key) ? this.dataSidesOf(newcomer).sideOf(ours.key) : undefined,
-      seenUpTo: { ours: seen.there(ours.birth), theirs: seen.here(theirs.birth) },
-      collected: laterStamp(state.collectedUpTo, upToOf(newcomer.offered.get(WATERMARK_KEY)?.value)),
+      isShared: { ours: there.hasApplied(ours.birth), theirs: here.hasApplied(theirs.birth) },
+      collected: { ours: here.collectedUpTo, theirs: there.collectedUpTo },
     };
     const merged = mergeIncarnations(sides, policy, stamps.next(), meeting);
     return livesThere(theirs, policy, newcomer) ? withdrawGuess(merged, policy, () => stamps.next()) : merged;
@@ -156,22 +232,30 @@ export class SyncMerger {
     return sides;
   }
 
-  private seenWith(newcomer: SyncPeer): Seen {
-    const known = this.seen.get(newcomer);
+  /** What each side had applied when the merge began. */
+  private historiesOf(newcomer: SyncPeer): Histories {
+    const known = this.histories.get(newcomer);
     if (known) return known;
     const { self, state, storage } = this.context;
-    const { peer, common, contacts, registry } = newcomer;
-    const own = storage.current.contacts ?? {};
-    const registered = [this.term.registry, registryOf(registry)]
-      .flatMap((one) => one?.peers ?? [])
-      .map(({ id }) => id);
-    const byPeer = seenByPeer(newcomer);
-    const seen = {
-      here: orListedIn(state.seen, seenUpTo(common, own, registered, [peer, ...this.term.view.voters])),
-      there: orListedIn(newcomer.seen, contacts ? seenUpTo(byPeer, contacts, registered, [peer, self]) : () => byPeer),
+    const { peer, contacts, offered, seen, common } = newcomer;
+    const met = Object.keys({ ...storage.current.contacts, ...contacts });
+    const writers = [self, peer, ...met, ...(this.term.registry?.displaced ?? [])].filter(
+      (id) => !isRevoked(state.table, id),
+    );
+    const histories = {
+      ours: sideHistory(state.collected, state.seen, writers, { peer, until: common }),
+      theirs: sideHistory(newcomer.collected ?? collectedOf(offered.get(WATERMARK_KEY)?.value), seen, writers, {
+        peer: self,
+        until: newcomer.met,
+      }),
     };
-    this.seen.set(newcomer, seen);
-    return seen;
+    this.histories.set(newcomer, histories);
+    return histories;
+  }
+
+  private policyOf(key: string): KindPolicy {
+    const { group, resource } = parseKey(key);
+    return this.context.policies.policyOf(group, resource);
   }
 
   private dataSidesOf(newcomer: SyncPeer): DataSides {
@@ -230,22 +314,24 @@ export class SyncMerger {
     return !this.needsMajority(loser.value ? loser : winner, unchanged);
   }
 
-  /**
-   * Tombstones of what was deleted in the peer's part longer ago than that part remembers, and was not written here
-   * since.
-   */
-  buriedNow(newcomer: SyncPeer): ObjectRecord[] {
-    const { state, stamps, policies } = this.context;
-    return newcomer.buried.flatMap(([key, version]) => {
-      // The list can also have objects that the peer never had.
-      if (version > this.seenWith(newcomer).there(version)) return [];
-      const ours = state.table.record(key);
-      if (!ours?.value || ours.version !== version || this.term.isPending(key)) return [];
-      const { group, resource } = parseKey(key);
-      const isAtHome = this.homesOf(newcomer).isOurs(ours, undefined, policies.policyOf(group, resource));
-      if (isAtHome && !this.isMajorityOnly({ ours, theirs: ours }, newcomer)) return [];
-      return [afterDelete(ours, ours.revision, stamps.next())];
-    });
+  /** Whether the peer's side has certainly deleted this side's object, of which it has no record. */
+  isDeletedThere(key: string, newcomer: SyncPeer): boolean {
+    const ours = this.context.state.table.record(key);
+    return (
+      ours?.value !== undefined && whyMissing(ours, this.historiesOf(newcomer).theirs, this.policyOf(key)) === 'deleted'
+    );
+  }
+
+  /** Deletes an object of which the peer has no record, if the peer's side has certainly deleted it. */
+  mergeAbsence(key: string, newcomer: SyncPeer): MergeStep {
+    const { state, stamps } = this.context;
+    const ours = state.table.record(key);
+    const policy = this.policyOf(key);
+    if (!ours || !this.isDeletedThere(key, newcomer)) return NO_STEP;
+    const isAtHome = this.homesOf(newcomer).isOurs(ours, undefined, policy);
+    if (isAtHome && !this.isMajorityOnly({ ours, theirs: ours }, newcomer)) return NO_STEP;
+    newcomer.dropped += 1;
+    return { changed: [afterDelete(ours, ours.revision, stamps.next())], reports: [] };
   }
 
   /**
@@ -277,6 +363,8 @@ export class SyncMerger {
     );
   }
 }
+
+const partsOf = ({ ourHomes, theirHomes }: SyncPeer) => ({ ours: [...ourHomes], theirs: [...theirHomes] });
 
 /** Whether the object lives on a node of the peer's part, and not of this one. */
 function livesThere({ value }: ObjectRecord, policy: KindPolicy, { ourHomes, theirHomes }: SyncPeer): boolean {

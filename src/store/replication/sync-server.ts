@@ -18,6 +18,7 @@
  * (`sync-sequence.ts`). Merging twice changes nothing.
  */
 import { afterTerm } from './waiters.js';
+import { WorkSlices } from '../../base/work-slices.js';
 import { errorText } from '../../base/log.js';
 import { differingBuckets, leavesIn, type RecordState } from '../digest-tree.js';
 import { compareEpochs, NO_EPOCH, type LoggedReply, type Position } from '../log-entry.js';
@@ -25,6 +26,7 @@ import type { Revision } from '../object-store.js';
 import { decodeRecord, type ObjectRecord } from '../record.js';
 import { NO_STAMP } from '../stamp.js';
 import type { MergeReport } from './conflict-log.js';
+import { commonUntil } from './contact-notes.js';
 import type { ReplicaContext } from './context.js';
 import type { OwnSide } from './homes.js';
 import type { SyncMessage } from './messages.js';
@@ -32,10 +34,10 @@ import { endsOf, divergedAt } from './divergence.js';
 import { REGISTRY_KEY } from './peer-registry.js';
 import type { LeaderTerm } from './leader-term.js';
 import { mergeStages } from './merge-order.js';
-import { SyncMerger, type SyncPeer } from './sync-merger.js';
+import { SyncMerger, type MergeStep, type SyncPeer } from './sync-merger.js';
 import { SyncOutbox } from './sync-outbox.js';
 import { SyncSequence } from './sync-sequence.js';
-import { commonUntil } from './watermark.js';
+import { WATERMARK_KEY } from './watermark.js';
 
 /** Records merged in one go, for how many milliseconds, and how many such slices may wait for their acknowledgement. */
 const MERGE_SLICE = 64;
@@ -54,6 +56,9 @@ const EMPTY = '0';
 /** Each abandoned session doubles the next one's timeout, up to this multiple of the first. */
 const MOST_PATIENCE = 16;
 
+/** These records declare that the peer's objects are here: those before its checkpoint, and those of a majority. */
+const MERGED_LAST = [WATERMARK_KEY, REGISTRY_KEY];
+
 interface Session extends SyncPeer {
   readonly id: number;
   readonly sequence: SyncSequence;
@@ -68,6 +73,8 @@ interface Session extends SyncPeer {
   buckets: number[];
   leaves: number[];
   readonly keys: Set<string>;
+  /** The keys of which the peer has no record. */
+  readonly lacks: string[];
   /** The peer has nothing. */
   needsAll: boolean;
   /** The peer accepts packed records. */
@@ -124,7 +131,8 @@ export class SyncServer {
       contacts: undefined,
       seen: [],
       met: commonUntil(this.context.storage.current.contacts ?? {}, [peer]),
-      buried: [],
+      collected: undefined,
+      lacks: [],
       dropped: 0,
       replies: [],
       theirHomes: new Set(),
@@ -281,7 +289,8 @@ export class SyncServer {
     session.common = message.common ?? NO_STAMP;
     session.contacts = message.contacts;
     session.seen = message.seen ?? [];
-    session.buried.push(...(message.buried ?? []));
+    session.collected = message.collected;
+    for (const key of message.lacks ?? message.buried?.map(([name]) => name) ?? []) session.lacks.push(key);
     if (!message.last) {
       if (message.next) this.tellPart(peer, session);
       else this.say(peer, session, { t: 'sync-more', session: session.id });
@@ -295,30 +304,49 @@ export class SyncServer {
   }
 
   private async mergeAndInstall(peer: string, session: Session): Promise<void> {
-    const offered = [...session.offered.values()];
+    const { merger } = this;
     const { policies, state } = this.context;
-    const objects = offered.filter(({ key }) => key !== REGISTRY_KEY);
-    const registry = offered.filter(({ key }) => key === REGISTRY_KEY);
+    const omitted = merger.omissions(session);
+    if (!(await this.mergeAll(session, omitted, (report) => ({ changed: [], reports: [report] })))) return;
+    for (const { key } of omitted) session.offered.delete(key);
+    const merge = (record: ObjectRecord) => merger.merge([record], session);
+    const objects = [...session.offered.values()].filter(({ key }) => !MERGED_LAST.includes(key));
     for (const stage of mergeStages(objects, policies, (key) => state.table.record(key))) {
-      if (!(await this.mergeAll(peer, session, stage))) return;
+      if (!(await this.mergeAll(session, stage, merge))) return;
     }
-    const buried = this.merger.buriedNow(session);
-    await this.term.merge(buried, []);
+    const deleted = await this.deletedByPeer(session);
+    if (!(await this.mergeAll(session, deleted, ({ key }) => merger.mergeAbsence(key, session)))) return;
+    await this.term.merge([], []);
     if (this.sessions.get(peer) !== session) return;
-    this.reportForgotten(session, buried);
+    this.reportMissing(session, omitted.length);
     const replies = this.standingReplies(session);
-    // The registry is merged last, because it declares that everything that a majority had there is here.
-    if (!(await this.mergeAll(peer, session, registry))) return;
+    const last = MERGED_LAST.flatMap((key) => session.offered.get(key) ?? []);
+    if (!(await this.mergeAll(session, last, merge))) return;
     await this.term.endMerge(replies, session.seen);
     if (this.sessions.get(peer) !== session) return;
     await this.install(peer, session);
   }
 
+  private async deletedByPeer(session: Session): Promise<{ readonly key: string }[]> {
+    const slices = new WorkSlices(this.context.clock, SLICES_PER_PART * this.context.options.sliceRecords);
+    const deleted: { key: string }[] = [];
+    for (const key of session.lacks) {
+      if (this.merger.isDeletedThere(key, session)) deleted.push({ key });
+      if (slices.isOver()) await slices.pause();
+    }
+    return this.sessions.get(session.peer) === session ? deleted : [];
+  }
+
   /** False when the session ended meanwhile. */
-  private async mergeAll(peer: string, session: Session, records: readonly ObjectRecord[]): Promise<boolean> {
+  private async mergeAll<T extends { readonly key: string }>(
+    session: Session,
+    records: readonly T[],
+    merge: (record: T) => MergeStep,
+  ): Promise<boolean> {
+    const { peer } = session;
     const { clock } = this.context;
     for (let rest = records; rest.length > 0;) {
-      const busy: ObjectRecord[] = [];
+      const busy: T[] = [];
       const acknowledged: Promise<void>[] = [];
       for (let next = 0; next < rest.length;) {
         const changed: ObjectRecord[] = [];
@@ -326,13 +354,13 @@ export class SyncServer {
         const endMs = clock.monotonicMs() + SLICE_MS;
         // The work is done in slices, so that heartbeats and requests are served in between.
         for (let n = 0; n < MERGE_SLICE && next < rest.length && clock.monotonicMs() < endMs; n++) {
-          const record = rest[next++] as ObjectRecord;
+          const record = rest[next++] as T;
           // An object with a write on its way is merged once that write is in the table: the next round waits for it.
           if (this.term.isPending(record.key)) {
             busy.push(record);
             continue;
           }
-          const merged = this.merger.merge([record], session);
+          const merged = merge(record);
           changed.push(...merged.changed);
           reports.push(...merged.reports);
         }
@@ -361,13 +389,14 @@ export class SyncServer {
     this.sendPiece(peer, session);
   }
 
-  private reportForgotten({ peer, dropped }: Session, buried: readonly ObjectRecord[]): void {
-    if (dropped + buried.length === 0) return;
+  private reportMissing({ peer, dropped }: Session, omitted: number): void {
     const { log, metrics } = this.context;
+    if (omitted > 0) log.warn('left out objects that may have been deleted: see `skein conflicts`', { peer, omitted });
+    if (dropped === 0) return;
     metrics
       .counter('skein_forgotten_deletions_total', 'Objects not brought back by a merge: deleted while a peer was away')
-      .inc({}, dropped + buried.length);
-    log.info('left out what was deleted while a peer was away', { peer, offered: dropped, kept: buried.length });
+      .inc({}, dropped);
+    log.info('left out what was deleted while a peer was away', { peer, objects: dropped });
   }
 
   /**

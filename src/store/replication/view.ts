@@ -44,40 +44,6 @@ export const componentOf = ({ members, epoch }: View): Component => ({ size: mem
 export const compareComponents = (a: Component, b: Component): number =>
   a.size - b.size || compareEpochs(a.epoch, b.epoch);
 
-export type AckPolicy = 'one' | 'majority' | 'all';
-
-/** How many of `voters` peers must have a write on disk before it is acknowledged. */
-export function quorum(voters: number, policy: AckPolicy): number {
-  switch (policy) {
-    case 'one':
-      return 1;
-    case 'majority':
-      return Math.floor(voters / 2) + 1;
-    case 'all':
-      return voters;
-  }
-}
-
-/**
- * Returns the peers whose disks count for acknowledgements. A witness substitutes only for a second peer that is away:
- * a write that is acknowledged while both are present is on the disk of one that can continue alone.
- */
-export function acknowledgers(voters: readonly string[], isWitness: (peer: string) => boolean): readonly string[] {
-  const full = voters.filter((peer) => !isWitness(peer));
-  return full.length > 1 ? full : voters;
-}
-
-/** Whether writes are acknowledged although the disks of the voters in `stuck` take nothing. */
-export function canAcknowledgeWithout(
-  stuck: readonly string[],
-  voters: readonly string[],
-  isWitness: (peer: string) => boolean,
-  ack: Parameters<typeof quorum>[1],
-): boolean {
-  const counted = acknowledgers(voters, isWitness);
-  return counted.filter((peer) => !stuck.includes(peer)).length >= quorum(counted.length, ack);
-}
-
 /** Later in the order of epochs than all given, and held by `leader` alone. */
 export function nextEpoch(leader: string, ...seen: readonly Epoch[]): Epoch {
   return { n: Math.max(0, ...seen.map((epoch) => epoch.n)) + 1, leader };

@@ -43,13 +43,10 @@ export class WitnessOffers {
       return message;
     }
     if (message.t !== 'sync-offer' || !this.redundant.has(from)) return message;
-    const isEmpty = message.records.length + message.replies.length + (message.buried?.length ?? 0) === 0;
+    const isEmpty = message.records.length + message.replies.length === 0;
     if (isEmpty) return message;
     if (!fullPeers(registry).every((peer) => view?.voters.includes(peer))) return undefined;
-    const keys = [
-      ...message.records.map((bytes) => decodeRecord(bytes).key),
-      ...(message.buried ?? []).map(([key]) => key),
-    ];
-    return { ...message, records: [], replies: [], buried: [], wants: [...message.wants, ...keys] };
+    const keys = message.records.map((bytes) => decodeRecord(bytes).key);
+    return { ...message, records: [], replies: [], wants: [...message.wants, ...keys] };
   }
 }

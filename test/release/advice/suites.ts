@@ -5,6 +5,7 @@ import { membership } from './membership.js';
 import { networking } from './networking.js';
 import { maintenance, operations } from './operations.js';
 import { publishing } from './publishing.js';
+import { setAside } from './set-aside.js';
 import { disks, pressure } from './shortages.js';
 import { volumes } from './volumes.js';
 import { workloads } from './workloads.js';
@@ -17,6 +18,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
   machines,
   paths,
   membership,
+  setAside,
   publishing,
   pressure,
   disks,

@@ -3,11 +3,12 @@
  * trash time. Each history uses a random subset of the applications, faults and commands, because a short history finds what it
  * does often (Groce et al., "Swarm testing", 2012).
  */
-import { NODES } from '../../../src/api/resource.js';
+import { CONFIGMAPS, NODES } from '../../../src/api/resource.js';
 import { isReadyWorker } from '../../../src/api/workers/nodes.js';
 import { seededRandom } from '../../../src/base/random.js';
 import type { WholeClusterOptions } from '../../simulator/sim-agent.js';
 import type { SimPeer } from '../../simulator/sim-cluster.js';
+import { setAsideAt } from '../checks.js';
 import {
   apply,
   applyEverywhere,
@@ -50,12 +51,33 @@ function swarm<T>({ random }: World, all: Weighted<T>): () => T {
 }
 
 /** A history with one or two workers. Those with an even seed also rotate the cluster's keys. */
-export const runWorkerHistory = (seed: number, onLog?: WholeClusterOptions['onLog']): Promise<DataHistory> =>
-  runDataHistory(seed, onLog, { workers: seed % 3 === 0 ? 2 : 1, rotation: seed % 2 === 0 });
+export const runWorkerHistory = (
+  seed: number,
+  onLog?: WholeClusterOptions['onLog'],
+  extras: Extras = {},
+): Promise<DataHistory> =>
+  runDataHistory(seed, onLog, { ...extras, workers: seed % 3 === 0 ? 2 : 1, rotation: seed % 2 === 0 });
 
 /** A history with one or two workers, in which machines are promoted and demoted. */
 export const runRoleHistory = (seed: number, onLog?: WholeClusterOptions['onLog']): Promise<DataHistory> =>
   runDataHistory(seed, onLog, { workers: seed % 3 === 0 ? 2 : 1, roleChanges: true });
+
+/** A history in which every fault lasts for days, and tombstones cannot be kept for the peers that are away. */
+export const runTombstoneHistory = (seed: number, onLog?: WholeClusterOptions['onLog']): Promise<DataHistory> =>
+  runDataHistory(seed, onLog, { lacksMemory: true, longFaults: true });
+
+/** Each side deletes an object, and collects that tombstone days later. */
+async function collectTombstones(world: World): Promise<void> {
+  for (const peer of world.ledger.members.filter(({ isUp }) => isUp)) {
+    await world.ask(peer, async (client) => {
+      const { metadata } = await client.create(CONFIGMAPS, {
+        metadata: { namespace: 'default', generateName: 'brief-' },
+      });
+      await client.delete(CONFIGMAPS, 'default', metadata.name);
+    });
+  }
+  await passDays(world, 2);
+}
 
 export async function runDataHistory(
   seed: number,
@@ -74,12 +96,15 @@ export async function runDataHistory(
   const { cluster, invariants } = world;
   const style = world.random.int(3) === 0 ? world.pick(LOCK_STYLES) : undefined;
   const lock = style && new LockCandidates(cluster, style, (text) => world.problem(text));
+  let setAside = 0;
   try {
     await cluster.sim.until(
-      disturb(world, rotations).then(() => settle(world, rotations)),
+      disturb(world, rotations, extras).then(() => settle(world, rotations)),
       1_200_000,
       'the history',
     );
+    const replica = world.ledger.members[0]?.life?.replica;
+    setAside = replica ? setAsideAt(replica).length : 0;
   } finally {
     world.end();
   }
@@ -91,6 +116,7 @@ export async function runDataHistory(
       trashed: invariants.count('trash'),
       erased: invariants.count('erased'),
       retained: invariants.retained.size,
+      'set-aside': setAside,
       takeovers: lock?.takeovers ?? 0,
       'kept-on-workers': invariants.count('volume', isWorker),
       'erased-on-workers': invariants.count('erased', isWorker),
@@ -120,7 +146,7 @@ export async function addWorkers(world: World): Promise<void> {
     throw new Error('the workers did not become ready');
 }
 
-async function disturb(world: World, rotations: Rotations | undefined): Promise<void> {
+async function disturb(world: World, rotations: Rotations | undefined, extras: Extras): Promise<void> {
   const { random, ledger, roles } = world;
   const hasWorkers = world.cluster.workers.length > 0;
   const outages = hasWorkers ? [...OUTAGES, ...WORKER_FAULTS] : OUTAGES;
@@ -185,6 +211,7 @@ async function disturb(world: World, rotations: Rotations | undefined): Promise<
     const lasting = world.sleep(random.int(3) === 0 ? 12_000 + random.int(8_000) : random.int(5_000));
     await Promise.all([work(running, change), work(planned, creation), lasting, interrupt()]);
     await world.sleep(random.int(2_000));
+    if (extras.longFaults) await collectTombstones(world);
     if (round < rounds && random.int(3) === 0) await repair(world);
     if (roles && round < rounds) await type(roles.change, running);
   }

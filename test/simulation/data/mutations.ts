@@ -22,17 +22,23 @@ export interface Mutation {
 }
 
 export const MUTATIONS: Readonly<Record<string, Mutation>> = {
-  /** A peer returns after weeks, and its deleted claim is merged with a new one of the same name. */
+  /** A peer returns after weeks, and its deleted object is merged with a new one of the same name. */
   'forgotten-deletions': {
     file: 'src/store/crdt/incarnations.ts',
     edits: [['  if (forgotten) {', '  if (forgotten) return plain();\n  if (forgotten) {']],
-    foundBy: { seed: 13, problem: /^claim: .* it is gone/ },
+    foundBy: { test: 'test/simulation/forgotten.test.ts', title: 'of its name that p2 created later' },
   },
-  /** Only the times of contact say what a side has seen, so a claim from just before a partition comes back. */
+  /** Only the checkpoint says what a side has applied, so an object from just before a partition comes back. */
   'no-version-vector': {
     file: 'src/store/seen-writes.ts',
     edits: [['first <= stamp && stamp <= last', 'false']],
-    foundBy: { seed: 344069, problem: /^claim: .* it is gone/ },
+    foundBy: { test: 'test/simulation/forgotten.test.ts', title: 'just before the cut, and that p2 deleted' },
+  },
+  /** Tombstones expire although a peer is away. */
+  'early-collection': {
+    file: 'src/store/replication/tombstone-collector.ts',
+    edits: [['nextWatermark(true)', 'nextWatermark(false)']],
+    foundBy: { test: 'test/simulation/forgotten.test.ts', title: 'keeps what it wrote, and its own deletions hold' },
   },
   /** A claim that was created on both sides of a partition is merged field by field. */
   'mixed-incarnations': {

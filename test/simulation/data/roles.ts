@@ -160,7 +160,7 @@ export class RoleChanges {
     if (!token || !peer.life || peer.disk.isFull || !isReached || aliveAt(peer).length < 2) return;
     this.prepared = ledger.changing = peer;
     ledger.restarting = peer.id;
-    beginDemotion(peer.replica, peer.life.clock, () => peer.crash());
+    await Promise.race([beginDemotion(peer.replica, peer.life.clock, () => peer.crash()), peer.life.gone]);
     const remove = () => this.call(at, (api) => api.removePeer(peer.peerId));
     const removal = remove().then((answer) => (this.repeatRemoval = answer === undefined ? remove : undefined));
     const refusal = await this.comeBackAsWorker(peer, at, token);

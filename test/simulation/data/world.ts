@@ -24,7 +24,13 @@ const SETTINGS = {
 
 export type DiskImage = ReadonlyMap<string, Uint8Array>;
 
-export type Extras = Pick<WholeClusterOptions, 'workers' | 'rotation' | 'roleChanges' | 'witnesses' | 'settings'>;
+export type Extras = Pick<
+  WholeClusterOptions,
+  'workers' | 'rotation' | 'roleChanges' | 'witnesses' | 'settings' | 'lacksMemory'
+> & {
+  /** Every fault lasts for days. */
+  readonly longFaults?: boolean;
+};
 
 /** By the number of peers and witnesses. Founding a cluster costs more than a whole history, so histories boot from these disks. */
 const founded = new Map<string, Promise<DiskImage[]>>();

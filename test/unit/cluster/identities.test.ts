@@ -32,8 +32,8 @@ function merge(kind: string, ours: Body, theirs: Body, base?: Body) {
   };
   const meeting = {
     leading: 'ours',
-    seenUpTo: { ours: sides.since, theirs: sides.since },
-    collected: NO_STAMP,
+    isShared: { ours: sides.ours.birth <= sides.since, theirs: sides.theirs.birth <= sides.since },
+    collected: { ours: NO_STAMP, theirs: NO_STAMP },
   } as const;
   const { record, conflicts } = mergeIncarnations(sides, policy, at(90, 'e'), meeting);
   const survivor = record === sides.ours ? 'ours' : record === sides.theirs ? 'theirs' : 'both';

@@ -20,13 +20,8 @@ import { ObjectTable } from '../../../src/store/object-table.js';
 import { afterPut, deepFreeze, type ObjectRecord } from '../../../src/store/record.js';
 import { FrameLog, frameKey } from '../../../src/store/replication/frame-log.js';
 import { ReplicaStorage } from '../../../src/store/replication/storage.js';
-import {
-  assignRoles,
-  compareComponents,
-  nextEpoch,
-  quorum,
-  successionOrder,
-} from '../../../src/store/replication/view.js';
+import { assignRoles, compareComponents, nextEpoch, successionOrder } from '../../../src/store/replication/view.js';
+import { quorum } from '../../../src/store/replication/quorum.js';
 import { NO_STAMP, StampClock, stampMs, type Stamp } from '../../../src/store/stamp.js';
 import { GENERIC_LAYOUT } from '../../../src/store/crdt/shape.js';
 import { SimClock } from '../../simulator/sim-clock.js';

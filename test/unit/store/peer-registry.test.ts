@@ -4,13 +4,13 @@ import {
   compareLines,
   foundedRegistry,
   holderOf,
-  holdsMajority,
   levelOf,
   nextRegistry,
   type PeerFacts,
   type PeerRegistry,
   type MajorityStanding,
 } from '../../../src/store/replication/peer-registry.js';
+import { holdsMajority } from '../../../src/store/replication/quorum.js';
 
 const epoch = { n: 1, leader: 'a' };
 const named = (id: string) => ({ id, name: `node-${id}` });
