@@ -1,5 +1,5 @@
 /** The API of this peer as its own components use it. `api-server.ts` serves it to others. */
-import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
+import { request as httpsRequest } from 'node:https';
 import { noMetrics, type Metrics } from '../base/metrics.js';
 import type { Random } from '../base/random.js';
 import { ServiceGroup } from '../base/lifecycle.js';
@@ -21,7 +21,7 @@ import type { AgentConfig } from './config.js';
 import type { Audit } from './audit.js';
 import { fencedStore } from '../cluster/fencing.js';
 import { createNodeHeartbeats } from '../cluster/liveness.js';
-import { verifiedAs } from '../cluster/network/node-addresses.js';
+import { nodeConnectionPool, verifiedAs } from '../cluster/network/node-addresses.js';
 import type { Sites } from '../cluster/network/sites.js';
 import type { AgentBase } from './process.js';
 import type { Store } from './store.js';
@@ -61,8 +61,8 @@ export function createApi(base: AgentBase, config: AgentConfig, parts: ApiParts)
     { clusterDomain: config.clusterDomain },
   );
   const { reads, client } = pipeline;
-  const [pool, unpooled] = [true, false].map(
-    (keepAlive) => new HttpsAgent({ keepAlive, maxSockets: SOCKETS_PER_NODE }),
+  const [pool, unpooled] = [true, false].map((keepAlive) =>
+    nodeConnectionPool({ keepAlive, maxSockets: SOCKETS_PER_NODE }),
   );
   const tlsFor = (name: string) =>
     isUpstreamKubelet(replica.get({ group: '', resource: 'nodes', namespace: '', name })?.metadata.labels)

@@ -5,7 +5,7 @@
  * machine here: two homes can both have a 192.168.1.10. Such a node is reached at its address in the pod network,
  * through the tunnel. Either way TLS verifies which node answered.
  */
-import { Agent } from 'node:https';
+import { Agent, type AgentOptions } from 'node:https';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import type { Cancel } from '../../base/clock.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
@@ -42,8 +42,8 @@ function checkNode(node: string, certificate: PeerCertificate): Error | undefine
 }
 
 /** Newer versions of Node.js keep a connection open only if its agent has the same check as the request. */
-export const nodeConnectionPool = (): Agent =>
-  new Agent({ keepAlive: true, timeout: IDLE_MS, checkServerIdentity: checkNode });
+export const nodeConnectionPool = (options: AgentOptions = { keepAlive: true, timeout: IDLE_MS }): Agent =>
+  new Agent({ ...options, checkServerIdentity: checkNode });
 
 export const usesTunnel = ({ path }: PathStatus): boolean =>
   path === 'wireguard' || path === 'relay' || path === 'stream';
