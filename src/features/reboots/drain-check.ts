@@ -5,6 +5,7 @@ import { nodesOfVolume } from '../../api/storage/claims.js';
 import { copyStateOf } from '../../api/storage/current-copies.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { takesVolumeCopies } from '../../api/workers/nodes.js';
+import { majoritySize } from '../../base/majority.js';
 import { nameOf, nodeNamed, type ClusterState } from './cluster-state.js';
 import { claimOf, claimsOf, destinationsFrom } from './destinations.js';
 
@@ -24,7 +25,8 @@ export interface DrainCheck {
 function majorityWithout({ peers }: ClusterState, node: string): Pick<DrainCheck, 'blockers' | 'downtime'> {
   const others = peers.filter(({ name }) => name !== node);
   if (others.length === peers.length) return { blockers: [], downtime: [] };
-  const suffice = (some: typeof others) => some.length * 2 > peers.length && some.some(({ isWitness }) => !isWitness);
+  const suffice = (some: typeof others) =>
+    some.length >= majoritySize(peers.length) && some.some(({ isWitness }) => !isWitness);
   if (suffice(others.filter(({ isPresent }) => isPresent))) return { blockers: [], downtime: [] };
   const blockers = others.filter(({ isPresent }) => !isPresent).map(({ name }) => `peer ${name} to return`);
   if (suffice(others)) return { blockers, downtime: [] };

@@ -9,6 +9,7 @@
  *
  * Any two majorities share a peer, and so do any two quorums.
  */
+import { majoritySize } from '../../base/majority.js';
 import type { Revision } from '../object-store.js';
 
 export type AckPolicy = 'one' | 'majority' | 'all';
@@ -46,7 +47,7 @@ export function quorum(count: number, policy: AckPolicy): number {
     case 'one':
       return 1;
     case 'majority':
-      return Math.floor(count / 2) + 1;
+      return majoritySize(count);
     case 'all':
       return count;
   }

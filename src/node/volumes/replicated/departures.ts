@@ -5,6 +5,7 @@ import { isReady } from '../../../api/readiness.js';
 import { nodesOfVolume } from '../../../api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Clock } from '../../../base/clock.js';
+import { majoritySize } from '../../../base/majority.js';
 import type { Lister } from '../../../client/informer.js';
 
 export interface DepartureDeps {
@@ -43,5 +44,5 @@ const areCopiesOff = (homes: readonly (Node | undefined)[], nowMs: number): bool
 function isMajorityEnding(nodes: readonly Node[], registered: number, nowMs: number): boolean {
   const peers = nodes.filter(({ metadata }) => metadata.labels?.[KUBELET_LABEL] === undefined);
   if (!peers.some((peer) => isOffOnPurpose(peer, nowMs))) return false;
-  return peers.filter(isReady).length * 2 <= Math.max(registered, peers.length);
+  return peers.filter(isReady).length < majoritySize(Math.max(registered, peers.length));
 }
