@@ -4,7 +4,7 @@ import { LEASES, PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
 import { nodesOfVolume } from '../../src/api/storage/claims.js';
 import { copyStateOf } from '../../src/api/storage/current-copies.js';
 import { GIVE_UP, LEFT_BEHIND } from '../../src/api/storage/lease-notes.js';
-import { LEASE_NAMESPACE, leaseNameOf, stateOf } from '../../src/node/volumes/replicated/lease-plan.js';
+import { LEASE_NAMESPACE, leaseNameOf, leastOf, stateOf } from '../../src/node/volumes/replicated/lease-plan.js';
 import { MOVED_LOOK_MS } from '../../src/node/volumes/replicated/moved-copies.js';
 import { ADOPT_MS } from '../../src/node/volumes/replicated/repair-plan.js';
 import { includes, type Content } from '../simulator/sim-snapshot-disk.js';
@@ -121,6 +121,19 @@ describe('the two volumes of a pod', function () {
     });
   }
 
+  it('leave a read-only pool although their agent restarted before it noted the first copy in the Lease', async () => {
+    world = new World(1);
+    world.found(3, 1, ['data']);
+    [a, b] = world.machines as [VolumeMachine, VolumeMachine];
+    await until('the first copy is listed', () => homes().includes('a,b'));
+    a.killAgent();
+    assert.equal(world.lease && leastOf(world.lease), undefined);
+    world.note('full disk');
+    a.isReadOnly = true;
+    a.startAgent();
+    await runsOn(b);
+  });
+
   it('leave a pool that hangs while their writers are fenced', async () => {
     await found();
     world.note('hung pool');
@@ -192,6 +205,27 @@ describe('the two volumes of a pod', function () {
       assert.deepEqual([machine.image.isRotten, world.tally.get('failover')], [false, undefined]);
     });
   }
+
+  it('are repaired without a loss if one rots at the writer and the other at the copy', async () => {
+    await found();
+    a.imageOf('wal').isRotten = b.image.isRotten = true;
+    for (const one of [a, b]) one.agent?.integrity.scrub(world.volumeNames);
+    await until('both are sound', () => !a.imageOf('wal').isRotten && !b.image.isRotten, 200_000);
+    await until('they have a copy', () => world.writer !== undefined && world.currentCopies.length > 0);
+    assert.equal(world.tally.get('failover'), undefined);
+  });
+
+  it('have two damaged copies replaced within a minute', async () => {
+    world = new World(1);
+    world.found(3, 2, ['wal', 'data']);
+    await world.clock.run(20_000);
+    const copies = world.machines.slice(1);
+    for (const one of copies) {
+      one.image.isRotten = true;
+      one.agent?.integrity.scrub(['data']);
+    }
+    await until('both are new', () => copies.every(({ image }) => !image.isRotten && image.snapshots.size > 0), 60_000);
+  });
 
   it('get their pod back if a damaged writer cannot send its last writes', async () => {
     await found();

@@ -271,8 +271,12 @@ export class Redundancy implements Service {
     // Schedulers of earlier releases do not read the reports.
     const metadata = { annotations: { [BEHIND]: [this.node, ...state.outdated].sort().join() } };
     await client.patch(PERSISTENTVOLUMES, '', name, 'merge', { metadata });
-    // error-exempt: a btrfs that has turned read-only may fail reads too, and then cannot find the volume.
-    const stopOrKill = (one: string) => stopWriters(one).catch(() => killWriters(one));
+    // A btrfs that has turned read-only may fail reads too, and then cannot find the volume.
+    const stopOrKill = (one: string) =>
+      stopWriters(one).catch((error: unknown) => {
+        this.deps.log.warn('failed to stop the writers of a volume', { volume: one, error: errorText(error) });
+        return killWriters(one);
+      });
     if (!(await leases.abandon(name, failure === 'is read-only' ? stopOrKill : killWriters))) return;
     const text = `The volume pool of node ${this.node} ${failure}, so the volume moves to its copy on ${state.current.join(' or ')}. Writes that the copy lacks go to the trash of node ${this.node}.`;
     for (const one of leases.groupOf(name).volumes)
