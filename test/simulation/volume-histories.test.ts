@@ -48,11 +48,16 @@ describe('a replicated volume under faults', () => {
       assert.deepEqual((await runRegroupingHistory(seed, SEED !== undefined)).problems, [], `SEED=${seed}`);
   });
 
-  it('keeps these promises on a worker', async function () {
-    this.timeout(60_000 + count * 1_000);
-    for (let seed = first; seed < first + count / 5; seed++)
-      assert.deepEqual((await runWorkerHistory(seed, SEED !== undefined)).problems, [], `SEED=${seed}`);
-  });
+  for (const [worker, what, share] of [
+    ['a', 'on a worker', 5],
+    ['b', 'with its copy on a worker', 20],
+  ] as const) {
+    it(`keeps these promises ${what}`, async function () {
+      this.timeout(60_000 + count * 1_000);
+      for (let seed = first; seed < first + count / share; seed++)
+        assert.deepEqual((await runWorkerHistory(seed, worker, SEED !== undefined)).problems, [], `SEED=${seed}`);
+    });
+  }
 
   it('survives the rare histories that once failed', async function () {
     this.timeout(120_000);

@@ -315,9 +315,9 @@ class History {
 
 export const runVolumeHistory = (seed: number, isTraced = false): Promise<World> => run(new World(seed, isTraced));
 
-/** The first holder asks the other nodes for its proofs. */
-export const runWorkerHistory = (seed: number, isTraced = false): Promise<World> =>
-  run(Object.assign(new World(seed, isTraced), { worker: 'a' }));
+/** The first holder is `a`, and the first copy is on `b`. */
+export const runWorkerHistory = (seed: number, worker: string, isTraced = false): Promise<World> =>
+  run(Object.assign(new World(seed, isTraced), { worker }));
 
 /** Two sets of volumes, whose groups merge and split. The names decide which Leases are the records. */
 export function runRegroupingHistory(seed: number, isTraced = false): Promise<World> {

@@ -180,35 +180,39 @@ for (const volumes of [['data'], ['wal', 'data']]) {
       hasAllOf(last);
     });
 
-    it('loses no write when all machines lose power and its own boots last', async () => {
-      await found();
-      const last = a.image.volume;
-      for (const one of world.machines) one.switchOff(false);
-      await world.clock.run(10_000);
-      [b, c].forEach(boot);
-      await world.clock.run(120_000);
-      boot(a);
-      await until('a pod', () => world.writer !== undefined);
-      hasAllOf(last);
-      assert.equal(world.tally.get('failover'), undefined);
-    });
+    for (const worker of [undefined, 'a', 'b']) {
+      describe(worker ? `with the worker ${worker}` : 'on peers', () => {
+        it('loses no write when all machines lose power and its own boots last', async () => {
+          await found(3, worker);
+          const last = a.image.volume;
+          for (const one of world.machines) one.switchOff(false);
+          await world.clock.run(10_000);
+          [b, c].forEach(boot);
+          await world.clock.run(120_000);
+          boot(a);
+          await until('a pod', () => world.writer !== undefined);
+          hasAllOf(last);
+          assert.equal(world.tally.get('failover'), undefined);
+        });
 
-    it('fails over after some minutes if that machine does not boot', async () => {
-      await found();
-      for (const one of world.machines) one.switchOff(false);
-      [b, c].forEach(boot);
-      await runsOn(b, COLD_START_MS + 20_000);
-    });
+        it('fails over after some minutes if that machine does not boot', async () => {
+          await found(3, worker);
+          for (const one of world.machines) one.switchOff(false);
+          [b, c].forEach(boot);
+          await runsOn(b, COLD_START_MS + 20_000);
+        });
 
-    it('does not wait for a machine that it has heard from since its own boot', async () => {
-      await found();
-      await rest();
-      b.switchOff(false);
-      boot(b);
-      await world.clock.run(3_000);
-      a.switchOff(false);
-      await runsOn(b, 25_000);
-    });
+        it('does not wait for a machine that it has heard from since its own boot', async () => {
+          await found(3, worker);
+          await rest();
+          b.switchOff(false);
+          boot(b);
+          await world.clock.run(3_000);
+          a.switchOff(false);
+          await runsOn(b, 25_000);
+        });
+      });
+    }
 
     for (const isReleased of [true, false]) {
       it(`gets a second copy without a pod when its last writer is removed${isReleased ? '' : ' while it holds the volume'}`, async () => {

@@ -49,13 +49,14 @@ export class SimNodeCalls implements NodeCalls {
     { data, onSent, signal }: CallOptions = {},
   ): Promise<ResultOf<Name>> {
     const { clock, caller, delayMs, connect, sizeOf, grants } = this.deps;
-    const { deadline, result } = methodNamed(name);
+    const { callers, deadline, result } = methodNamed(name);
     const { method, path } = requestLineOf(name, parameters);
     await clock.sleep(delayMs(), signal);
     const connection = connect(node);
     if (!connection) throw new Error(`cannot connect to ${node}`);
     const right = caller.worker && workerRightFor(method, path);
-    if (caller.worker && !(right && grants?.(right))) throw refusalBy(node, name, 403, 'Forbidden');
+    if (caller.worker && callers !== 'anyone' && !(right && grants?.(right)))
+      throw refusalBy(node, name, 403, 'Forbidden');
     if (data && sizeOf) onSent?.(sizeOf(data));
     const closed = new AbortController();
     const call = { caller, data: data ?? Readable.from([]), signal: closed.signal };

@@ -227,6 +227,7 @@ export class VolumeMachine {
       clock,
     );
     const proofs: NodeHandlers = {
+      'kubelet.health': () => Promise.resolve(),
       'volumes.prove': (_, { caller }) => replication.liveness.readFor(caller.worker?.name),
     };
     this.agent = { ...replication, clock, integrity, handlers: { ...handlers, ...proofs } };

@@ -35,7 +35,7 @@ export interface LivenessDeps extends WorkerProofsDeps {
   readonly nodes: Pick<Informer<Node>, 'get' | 'list' | 'hasSynced'>;
   /** Undefined without a majority, and on a worker. */
   readonly majorityView?: () => MajorityView | undefined;
-  readonly transport: Pick<CopyTransport, 'askProof' | 'askProtocol'>;
+  readonly transport: Pick<CopyTransport, 'askProof' | 'askProtocol' | 'askHealth'>;
   /** The nodes that have the volume or a copy of it. */
   readonly homesOf: (volume: string) => readonly string[];
 }
@@ -43,6 +43,13 @@ export interface LivenessDeps extends WorkerProofsDeps {
 interface Proof {
   readonly askedMs: number;
   readonly versions: Promise<Versions | undefined>;
+}
+
+interface Awaited {
+  /** The wait begins with a peer's first majority, and when a worker has got the Nodes. */
+  untilMs?: number;
+  wasDown?: boolean;
+  askAtMs?: number;
 }
 
 /** A store that was restored from a backup can reuse a `resourceVersion`. */
@@ -74,8 +81,8 @@ export class Liveness {
   private readonly servedMs = new Map<string, number>();
   private readonly reads = new Set<{ readonly worker: string }>();
   private readonly protocols = new Map<string, { isKnown: boolean; askAtMs: number }>();
-  /** The nodes that may have gone down together with this one. The wait for them begins with the first majority. */
-  private awaited: Map<string, { untilMs: number | undefined; wasDown: boolean }> | undefined;
+  /** The nodes that may have gone down together with this one. */
+  private awaited: Map<string, Awaited> | undefined;
 
   constructor(
     private readonly deps: LivenessDeps,
@@ -132,10 +139,17 @@ export class Liveness {
     return this.deps.clock.monotonicMs() - (this.servedMs.get(worker) ?? Infinity) >= SILENT_FROM_MS;
   }
 
-  /** A worker with quiet Leases makes no renewal that could be {@link heard}, so it is asked whether it is up. */
+  /** Asks the holder whether it is up, because a worker is in no view and a quiet Lease has no renewals. */
   lookFor(holder: string): void {
-    const isAwaited = this.awaited?.get(holder)?.untilMs !== undefined;
-    if (isAwaited && this.isWorker(holder) && this.knowsProtocol(holder)) this.heard(holder);
+    const { clock, log, transport } = this.deps;
+    const state = this.awaited?.get(holder);
+    if (state?.untilMs === undefined || clock.monotonicMs() < (state.askAtMs ?? -Infinity)) return;
+    if (holder === this.node || !(this.isWorker(holder) || this.isWorker(this.node))) return;
+    state.askAtMs = clock.monotonicMs() + ASK_MS;
+    withTimeout(clock, ASK_MS, (signal) => transport.askHealth(holder, signal)).then(
+      () => this.heard(holder),
+      (error: unknown) => log.debug('the holder of a volume does not answer', { holder, error: errorText(error) }),
+    );
   }
 
   /** Must be called periodically. */
@@ -145,16 +159,17 @@ export class Liveness {
       if (clock.monotonicMs() - atMs >= SILENT_UNTIL_MS) this.servedMs.delete(worker);
     if (!this.awaited && nodes.hasSynced) {
       const recent = nodes.list().filter((one) => !isAwayFor(one, LONG_GONE_MS, clock.nowMs()));
-      this.awaited = new Map(recent.map(({ metadata }) => [metadata.name, { untilMs: undefined, wasDown: false }]));
+      this.awaited = new Map(recent.map(({ metadata }) => [metadata.name, {}]));
     }
-    const view = this.awaited?.size ? majorityView?.() : undefined;
-    if (!view) return;
+    if (!this.awaited?.size) return;
+    const view = majorityView?.();
+    if (!view && !this.isWorker(this.node)) return;
     const nowMs = clock.monotonicMs();
-    for (const [node, state] of this.awaited ?? []) {
+    for (const [node, state] of this.awaited) {
       state.untilMs ??= nowMs + COLD_START_MS;
       state.wasDown ||= !isReady(nodes.get('', node));
-      if (view.members.includes(node)) this.heard(node);
-      if (nowMs >= state.untilMs) this.awaited?.delete(node);
+      if (view?.members.includes(node)) this.heard(node);
+      if (nowMs >= state.untilMs) this.awaited.delete(node);
     }
   }
 

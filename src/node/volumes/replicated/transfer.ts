@@ -100,6 +100,10 @@ export class CopyTransport {
     await this.calls.call(node, 'volumes.protocol', {}, { signal });
   }
 
+  async askHealth(node: string, signal: AbortSignal): Promise<void> {
+    await this.calls.call(node, 'kubelet.health', {}, { signal });
+  }
+
   /** Resolves with the versions of the Leases that this worker may keep quiet, by volume. */
   async askProof(peer: string, volume: string, signal: AbortSignal): Promise<Map<string, string>> {
     const leases = await this.calls.call(peer, 'volumes.prove', { volume }, { signal });
