@@ -1,8 +1,8 @@
 /**
  * The last changes of each object, as this peer applied them: when, by whom, which fields, with the values before and
  * after. Fed by the table and bounded by {@link HistoryLimits}. Kept on disk together with the records, so that a
- * restarted peer knows what it knew; a peer that is brought over to another line of the log gets, with each object,
- * what is known of it there. Memory holds an index and the newest changes; the others are read from the disk.
+ * restarted peer knows what it knew; a peer that is resynchronized gets the sequencer's history with each
+ * object. Memory holds an index and the newest changes; the others are read from the disk.
  *
  * The changes are also the way back to earlier states: undone one by one, from the present state.
  */

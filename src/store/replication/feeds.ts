@@ -1,6 +1,6 @@
 /**
- * How the sequencer's log reaches its members: how far each of them is, and what it is sent next. A member whose log is
- * on another line is not fed; it has to be brought over first.
+ * How the sequencer's log reaches its members: how far each of them is, and what it is sent next. A member whose log
+ * has diverged is sent nothing until it is resynchronized.
  *
  * At most `window` frames are under way to a member. What is lost with a connection is noticed by silence (`probe`),
  * and begun again from the last position that is certain.

@@ -1,8 +1,8 @@
 /**
- * The sequencer at work: one term is one epoch. Its members promised to follow it; its voters are those whose log is on
- * its line, and a write is acknowledged when the configured share of them has it on disk, and in a strict view a quorum
- * of the registered peers too. Dead members leave at once; peers whose log is on another line are brought over by a
- * synchronisation first and vote afterwards.
+ * The sequencer at work: one term is one epoch. Its members promised to follow it; its voters are those whose log
+ * matches its own, and a write is acknowledged when the configured share of them has it on disk, and in a strict view a
+ * quorum of the registered peers too. Dead members leave at once. Peers whose logs have diverged are resynchronized
+ * first, and vote afterwards.
  *
  * Requests are executed in {@link Executions}, and get their revisions and frames from {@link LogWriter}; this says who
  * follows, and what is acknowledged.

@@ -1,6 +1,6 @@
 /**
- * The sequencer's side of a synchronisation: brings a peer whose log is on another line (a lost half of a split, a late
- * peer, an empty one) onto this line without losing what the peer wrote.
+ * The sequencer's side of a synchronisation: gives its state to a peer whose log has diverged, is far behind or is
+ * empty, without losing what that peer wrote.
  *
  * ```
  * sequencer                                 peer
