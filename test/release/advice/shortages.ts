@@ -114,8 +114,8 @@ export const disks: Suite = {
     {
       when: 'a snapshot program keeps holding the disk up',
       provoke: `touch snapshots; while [ -e snapshots ]; do
-        fsfreeze --freeze ${DISK}; kubectl create configmap "late-$((++n))" --request-timeout 14s || true
-        fsfreeze --unfreeze ${DISK}; sleep 30; done >/dev/null 2>&1 &`,
+        fsfreeze --freeze ${DISK}; kubectl create configmap "late-$((++n))" &
+        sleep 14; fsfreeze --unfreeze ${DISK}; sleep 30; done >/dev/null 2>&1 &`,
       expect: { NodeDiskSlow: [/took more than 10 s/, /Find what keeps the disk/] },
       fix: 'rm snapshots',
     },
