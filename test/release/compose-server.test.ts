@@ -1,6 +1,6 @@
 /**
  * A server's Compose projects, unedited, with the real Traefik. Run by `scripts/release-check compose`, which sets
- * TRAEFIK to its program.
+ * TRAEFIK to its program, and SKEIN_0_2_PROGRAM to the main module of skein 0.2.0.
  */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
@@ -239,7 +239,7 @@ describe('a server with Traefik, three sites and one PostgreSQL, moved to three 
   });
 });
 
-describe('projects that the previous release has deployed', function () {
+describe('projects that 0.2.0 has deployed', function () {
   this.timeout(400_000);
   const cluster = useCluster(1);
   const { project, get, inside, shows, up } = useServer(cluster, () => cluster.agent(1).address);
@@ -248,7 +248,7 @@ describe('projects that the previous release has deployed', function () {
 
   async function upEarlier(files: Record<string, string>): Promise<void> {
     await project.write(files);
-    const previous = process.env['SKEIN_PREVIOUS_PROGRAM'] ?? assert.fail('set SKEIN_PREVIOUS_PROGRAM');
+    const previous = process.env['SKEIN_0_2_PROGRAM'] ?? assert.fail('set SKEIN_0_2_PROGRAM');
     const { code, stderr } = await project.skeinOf(previous, 'up');
     assert.equal(code, 0, stderr);
   }
