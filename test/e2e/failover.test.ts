@@ -299,7 +299,13 @@ describe('a cluster of three loses peers', function () {
         if (cluster.lab.runtime === 'cri') return Object.entries(await cluster.lab.tasks(host)).map(String);
         const ids = (await cluster.lab.docker(host, 'ps', '--no-trunc', '-q')).split('\n').filter((id) => id !== '');
         if (ids.length === 0) return [];
-        const lines = await cluster.lab.docker(host, 'inspect', '--format', '{{.Id}} {{.State.StartedAt}}', ...ids);
+        const lines = await cluster.lab.docker(
+          host,
+          'inspect',
+          '--format',
+          '{{.Name}} {{.Id}} {{.State.StartedAt}}',
+          ...ids,
+        );
         return lines
           .trim()
           .split('\n')

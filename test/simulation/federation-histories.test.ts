@@ -9,8 +9,8 @@ import { wholeStage } from './federation/whole-stage.js';
 import { EXCLUSIVE, within, World } from './federation/world.js';
 
 const { SEED, FIRST = '1' } = process.env;
-const seeds = (inCi: number) =>
-  SEED ? [Number(SEED)] : Array.from({ length: historyCount(inCi) }, (_, i) => Number(FIRST) + i);
+const seeds = (usual: number) =>
+  SEED ? [Number(SEED)] : Array.from({ length: historyCount(usual) }, (_, i) => Number(FIRST) + i);
 /** The standby hears of `skein unprotect` after it has taken the third site's register. */
 const ENDED_DURING_TAKEOVER = [18239, 18702, 20075];
 const SHAPES = [
