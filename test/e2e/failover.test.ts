@@ -297,7 +297,7 @@ describe('a cluster of three loses peers', function () {
       HOSTS.map(async (host) => {
         // With its sandbox, each pod has two there.
         if (cluster.lab.runtime === 'cri') return Object.entries(await cluster.lab.tasks(host)).map(String);
-        const ids = (await cluster.lab.docker(host, 'ps', '--no-trunc', '-q')).split('\n').filter((id) => id !== '');
+        const ids = await cluster.lab.podContainers(host);
         if (ids.length === 0) return [];
         const lines = await cluster.lab.docker(
           host,

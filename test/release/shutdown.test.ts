@@ -176,9 +176,9 @@ describe('machines that shut down', function () {
 
   it('an agent that only restarts leaves its pod running', async () => {
     const host = await writerHost();
-    const before = await lab.docker(host, 'ps', '--quiet');
+    const before = await lab.podContainers(host);
     assert.equal(await cluster.agent(host).stop(), 0);
-    assert.equal(await lab.docker(host, 'ps', '--quiet'), before);
+    assert.deepEqual(await lab.podContainers(host), before);
     await cluster.agent(host).start();
     await cluster.ready(host);
   });
@@ -267,8 +267,8 @@ describe('machines that shut down', function () {
     await powerOff(await writerHost());
     await writesGoOn();
     const fencedAtMs = performance.now() + 12_000;
-    const containers = await lab.docker(anyPeer(), 'ps', '--quiet');
+    const containers = await lab.podContainers(anyPeer());
     while (performance.now() < fencedAtMs) await writesGoOn();
-    assert.deepEqual([await lab.docker(anyPeer(), 'ps', '--quiet'), writes.lost], [containers, lost]);
+    assert.deepEqual([await lab.podContainers(anyPeer()), writes.lost], [containers, lost]);
   });
 });

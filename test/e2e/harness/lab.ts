@@ -153,6 +153,12 @@ export class Lab {
     return ids.some((id) => id in running);
   }
 
+  /** The ids of the pods' Docker containers. An agent that starts without any runs a probe container briefly. */
+  async podContainers(host: number): Promise<string[]> {
+    const ids = await this.docker(host, 'ps', '--no-trunc', '--quiet', '--filter', 'label=skein.dev/pod-uid');
+    return ids.split('\n').filter((id) => id !== '');
+  }
+
   private ctr(host: number, ...args: string[]): Promise<string> {
     return must('ctr', ['--address', this.containerdAddress(host), '--namespace', 'k8s.io', ...args]);
   }
