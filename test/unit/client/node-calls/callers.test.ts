@@ -168,7 +168,6 @@ describe('the callers of node methods', function () {
         cluster.pipeline.authorizer.authorize({ user, version: 'v1', subresource: '', namespace: '', ...right })
           .decision === 'allow',
     });
-    // A simulated node has no kubelet that would answer the health check.
-    assert.deepEqual(await allowedOf(calls), OF_ANY_WORKER.slice(1));
+    assert.deepEqual(await allowedOf(calls), OF_ANY_WORKER);
   });
 });
