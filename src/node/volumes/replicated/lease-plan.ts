@@ -241,8 +241,6 @@ function planFor(lease: Lease | undefined, local: Local, idleMs: number): Claime
     const graceMs = local.isLastGone ? 0 : VOLUME_GRACE_MS - (local.connectedMs ?? Infinity);
     const leftMs = Math.max(VOLUME_TAKEOVER_MS - idleMs, graceMs);
     if (leftMs > 0) return wait(why, leftMs);
-    if (!local.isCsi && !local.isLastGone && !local.isLastRemoved && (local.bootingMs ?? 0) > 0)
-      return wait(`the cluster has just started, and node ${last} has the newest data: it gets some minutes to boot`);
   }
   if (local.isCsi) return AS_IT_IS;
   const newest = newestOf(local.snapshots);
@@ -252,10 +250,14 @@ function planFor(lease: Lease | undefined, local: Local, idleMs: number): Claime
   if (stateOf(lease) === 'rolled-back' && !isAtLeast(newest, newestKnownOf(lease)) && idleMs < VOLUME_TAKEOVER_MS)
     return wait('another machine may have a newer copy', VOLUME_TAKEOVER_MS - idleMs);
   const isForeign = isOfOtherTerm(lineageOf(lease), positionOf(local.lineage ?? [], newest));
-  if (local.isLastGone || (isAtLeast(newest, leastOf(lease)) && !isForeign)) return { type: 'take', from: newest };
-  return wait(
-    `the copy on this machine is older than what node ${last} has: it waits for that node, until its Node is deleted`,
-  );
+  if (local.isLastGone) return { type: 'take', from: newest };
+  if (isForeign || !isAtLeast(newest, leastOf(lease)))
+    return wait(
+      `the copy on this machine is older than what node ${last} has: it waits for that node, until its Node is deleted`,
+    );
+  if (lease.spec?.holderIdentity && !local.isLastRemoved && (local.bootingMs ?? 0) > 0)
+    return wait(`the cluster has just started, and node ${last} has the newest data: it gets some minutes to boot`);
+  return { type: 'take', from: newest };
 }
 
 /** Plans the acquisition for the node that the Lease names. */

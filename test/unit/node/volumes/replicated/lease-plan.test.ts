@@ -65,6 +65,15 @@ describe('who may write to a replicated volume', () => {
     assert.equal(plan(givenBack('other', '1.9'), { ...local(false, '1.8'), isLastGone: true }, 0), 'take 1.8');
   });
 
+  it('is promised a takeover after a cold start only with a copy that may take over', () => {
+    const lease = { ...heldBy('other'), metadata: { annotations: { 'volumes.skein.dev/least-snapshot': '1.9' } } };
+    const booting = (...snapshots: string[]) =>
+      plan(lease, { ...local(false, ...snapshots), bootingMs: 1 }, VOLUME_TAKEOVER_MS);
+    assert.match(booting('1.9'), /^wait: .*some minutes to boot/);
+    assert.match(booting('1.8'), /^wait: the copy on this machine is older/);
+    assert.match(booting(), /^wait: this machine has no copy/);
+  });
+
   it('is, of a volume that all machines reach, whoever asks once the holder has stopped, but never of a device', () => {
     const shared: Local = { ...local(true), isCsi: true };
     assert.equal(plan(undefined, shared, 0), 'take as it is');
