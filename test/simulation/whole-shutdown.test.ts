@@ -161,6 +161,21 @@ describe('an orderly shutdown', function () {
     assert.equal(nodeOf(peer).metadata.annotations?.[MAINTENANCE], mark);
   });
 
+  it('deletes no pod if the other machines have marked their shutdown, and are slow to report it', async () => {
+    await open(3);
+    const { sim } = cluster;
+    const [first, ...others] = sim.peers as [SimPeer, ...SimPeer[]];
+    assert.ok(pods().some(({ spec }) => spec?.nodeName === first.id));
+    const before = uids();
+    const mark = formatMaintenance({ reason: 'shutdown', until: sim.clock.nowMs() + 900_000 });
+    for (const peer of others) await patch(peer, { metadata: { annotations: { [MAINTENANCE]: mark } } });
+    const prepared = shutdownOf(first).run();
+    await sim.clock.run(1_500);
+    await prepare(...others);
+    await sim.until(prepared);
+    assert.deepEqual(uids(), before);
+  });
+
   it('deletes no pod when all machines go at once, and waits for the one that still holds a volume', async () => {
     await open(3);
     const { sim } = cluster;

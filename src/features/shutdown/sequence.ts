@@ -5,7 +5,7 @@
  * Every wait has a deadline within the budget. Pods are stopped by the kubelet alone, so that works without the API.
  */
 import { isConflict, isNotFound } from '../../api/errors.js';
-import { isShuttingDown } from '../../api/skein/maintenance.js';
+import { isMarkedByWorker, isShuttingDown, maintenanceOf } from '../../api/skein/maintenance.js';
 import { KUBELET_LABEL } from '../../api/skein/node-kinds.js';
 import { keyOf, type Stored } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
@@ -99,7 +99,11 @@ export class Shutdown {
     registration.reportShutdown();
     roles?.decline();
     const isTainted = () => nodes.get('', nodeName)?.spec?.taints?.some(({ key }) => key === NOT_READY) === true;
-    await this.until(() => !this.others.some(isReady) || (isTainted() && this.elapsedMs >= COMPANY_MS), deadlineMs);
+    const isLast = () => !this.others.some(isReady);
+    await this.until(() => isLast() || isTainted(), deadlineMs);
+    // Roles change hands meanwhile, which delays the reports of other machines as much as this one's.
+    const heardMs = this.elapsedMs + COMPANY_MS;
+    await this.until(() => isLast() || (this.elapsedMs >= heardMs && !this.others.some(isAnnouncing)), deadlineMs);
   }
 
   private async stopPods(pods: readonly Stored<Pod>[], deadlineMs: number): Promise<void> {
@@ -253,6 +257,10 @@ export class Shutdown {
     return this.parts.roles?.hasMajority() ?? true;
   }
 }
+
+/** A peer that has marked its shutdown is about to report that it is not ready. */
+const isAnnouncing = (node: Node): boolean =>
+  isReady(node) && maintenanceOf(node)?.reason === 'shutdown' && !isMarkedByWorker(node);
 
 /** Workers and Kubernetes' own kubelets take no roles. */
 const isWorker = ({ metadata }: Node): boolean => metadata.labels?.[KUBELET_LABEL] !== undefined;
