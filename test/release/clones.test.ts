@@ -45,7 +45,7 @@ describe('two peers with a replicated volume', function () {
       await eventually(`the clone exits after its ${start} start`, WAIT_MS, () => Promise.resolve(!clone.running));
       assert.match(await clone.logTail(), new RegExp(`another running machine is the node "${original.name}"`));
     }
-    assert.equal(await cluster.lab.docker(SPARE, 'ps', '-q'), '');
+    assert.deepEqual(await cluster.lab.podContainers(SPARE), []);
     assert.ok(original.running, 'the original has ended');
   }
 
