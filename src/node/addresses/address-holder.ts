@@ -115,6 +115,9 @@ export class AddressHolder implements Service {
   }
 
   private tick(): void {
+    const { clock } = this.deps;
+    // A slow round has already used up part of the lifetime.
+    const nextMs = clock.monotonicMs() + RENEW_MS;
     this.renewing ??= this.renew()
       .catch((error: unknown) => this.warn('cannot renew load balancer addresses', error))
       .finally(() => {
@@ -122,7 +125,7 @@ export class AddressHolder implements Service {
         this.cancel?.();
         const some = this.wanted.size + this.held.size > 0;
         if (!some) this.deps.faults?.set('AddressesNotAnnounced', undefined);
-        this.cancel = some ? this.deps.clock.timer(RENEW_MS, () => this.tick()) : undefined;
+        this.cancel = some ? clock.timer(Math.max(0, nextMs - clock.monotonicMs()), () => this.tick()) : undefined;
       });
   }
 
@@ -137,6 +140,7 @@ export class AddressHolder implements Service {
       } else if (now - held.renewedMs >= LIFETIME_S * 1000) {
         // Too late: the kernel has taken it away, and another node may have it.
         this.held.delete(ip);
+        this.deps.log.warn('a load balancer address was not renewed in time', { ip });
       } else {
         held.renewedMs = now;
         lines.push(addAddressCommand(ip, held.device, LIFETIME_S));

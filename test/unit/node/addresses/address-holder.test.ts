@@ -16,6 +16,8 @@ class Link {
   readonly announced: string[] = [];
   /** Machines without a cable. */
   readonly unplugged = new Set<string>();
+  /** How long a batch of `ip` commands takes to start. */
+  batchMs = 0;
 
   constructor(
     private readonly clock: ManualClock,
@@ -42,6 +44,7 @@ class Link {
         if (line === '-o -4 addr show')
           return ok('1: lo    inet 127.0.0.1/8\n2: eth0    inet 10.0.0.1/24 scope global\n');
         if (program === 'ip') {
+          if (options.input && this.batchMs > 0) await this.clock.sleep(this.batchMs);
           const lines = options.input?.trim().split('\n') ?? [line];
           for (const one of lines.filter((text) => text.startsWith('addr'))) address(one);
           const flags = this.unplugged.has(name) ? 'NO-CARRIER,UP' : 'UP,LOWER_UP';
@@ -122,6 +125,18 @@ for (const IP of ['10.1.0.1', 'fd01::1']) {
         assert.deepEqual(link.holders(), ['a']);
       }
       assert.ok(link.announced.length >= 2, 'a healed network has to be told again');
+    });
+
+    it('keeps it on a busy machine, where a renewal takes most of its lifetime', async () => {
+      await give('a');
+      await clock.advance(1_100);
+      for (const batchMs of [1_000, 1_700]) {
+        link.batchMs = batchMs;
+        for (let ms = 0; ms < 10_000; ms += 50) {
+          await clock.advance(50);
+          assert.deepEqual(link.holders(), ['a']);
+        }
+      }
     });
 
     it('passes it on with never two that answer', async () => {
