@@ -12,7 +12,7 @@ import { DockerRuntime } from '../../../src/node/runtime/docker/docker-runtime.j
 import { wasOomKilled, memoryCgroupOf } from '../../../src/node/runtime/oom.js';
 import { lowestOomScore, mayRaiseLimits } from '../../../src/node/runtime/oom-score.js';
 import { openFilesLimit } from '../../../src/node/runtime/open-files.js';
-import type { ContainerConfig, Runtime, Sandbox } from '../../../src/node/runtime/runtime.js';
+import type { ContainerConfig, Runtime, Sandbox, TakeOutput } from '../../../src/node/runtime/runtime.js';
 import { startContainerd } from '../../simulator/containerd-host.js';
 import { busyboxRoot, findOrStartDocker } from '../../simulator/docker-host.js';
 import { archiveOf, containerIn, NO_NETWORK, podOf, removeAll, shell, tarOf } from './fixtures.js';
@@ -52,6 +52,16 @@ for (const kind of ['containerd', 'docker'] as const) {
       await runtime.startContainer(id);
       return id;
     }
+
+    const execWith = (script: string, take: TakeOutput) =>
+      runtime.exec(hardened, {
+        command: ['sh', '-c', script],
+        tty: false,
+        stdin: undefined,
+        onStdout: take,
+        onStderr: take,
+        signal: new AbortController().signal,
+      });
 
     before(async function () {
       const host = kind === 'docker' ? await findOrStartDocker() : await startContainerd();
@@ -128,6 +138,26 @@ for (const kind of ['containerd', 'docker'] as const) {
         signal: new AbortController().signal,
       });
       assert.equal(output, 'got hello\n');
+    });
+
+    // Output is at risk if it just fits into the pipes and the engine's buffer, so that the command can exit.
+    it("gives all of a command's output to a reader that pauses past its exit", async () => {
+      const sizes = (kind === 'docker' ? [13, 14, 15, 16, 17] : [1, 2, 3]).map((size) => size * 100_000);
+      const received = sizes.map(async (size) => {
+        let bytes = 0;
+        const take = async (data: Uint8Array) => {
+          if (bytes === 0) await systemClock.sleep(4_000);
+          bytes += data.length;
+        };
+        assert.equal(await execWith(`head -c ${size} /dev/zero`, take), 0);
+        return bytes;
+      });
+      assert.deepEqual(await Promise.all(received), sizes);
+    });
+
+    it('ends a command whose child keeps the output open, silently or not', async () => {
+      const codes = ['sleep 600', 'yes'].map((child) => execWith(`${child} & exit 3`, () => systemClock.sleep(5)));
+      assert.deepEqual(await Promise.all(codes), [3, 3]);
     });
 
     if (kind === 'docker') return;

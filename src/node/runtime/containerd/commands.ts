@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { finished } from 'node:stream/promises';
 import type { Clock } from '../../../base/clock.js';
 import { killSession } from '../kill-session.js';
+import { OutputQueue } from '../output-queue.js';
 import { RuntimeError, type ExecOptions, type TakeOutput } from '../runtime.js';
 import { jsonAny, METHODS, type Any, type FileSystemMount } from './api.js';
 import { unlessGone, type ContainerdClient } from './client.js';
@@ -19,6 +20,7 @@ import { findUser } from './users.js';
 const PROCESS_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/Process';
 /** How long to wait for output that a command's leftover processes hold open, in milliseconds. */
 const LINGER_MS = 2_000;
+const LINGER_STEP_MS = 100;
 
 interface Process {
   readonly args: readonly string[];
@@ -52,7 +54,8 @@ export class Commands {
     const state = { begun: false };
     options.observe?.(() => Promise.resolve(state.begun));
     const takes = [options.onStdout, options.onStderr];
-    const read = readers.map((reader, at) => take(reader.socket, takes[at] ?? options.onStdout, signal));
+    const queue = new OutputQueue(signal);
+    const read = readers.map((reader, at) => take(reader.socket, takes[at] ?? options.onStdout, queue));
     const request = { containerId, execId };
     let pid = 0;
     let ended: Promise<{ exitStatus: number }> | undefined;
@@ -75,10 +78,14 @@ export class Commands {
       ({ pid } = await this.client.call<{ pid: number }>(METHODS.start, request, { code: 'ERR_EXEC' }));
       state.begun = true;
       for (const reader of readers) reader.begin();
-      if (stdin) void this.feed(input, stdin, signal, request);
+      const fed = stdin ? this.feed(input, stdin, signal) : undefined;
+      if (fed) void Promise.allSettled([fed]).then(() => this.closeInput(request));
       if (tty && options.resize) void this.resize(options.resize, request);
-      const { exitStatus } = await abortable(ended, signal);
-      await Promise.race([Promise.all(read), this.clock.sleep(LINGER_MS)]);
+      const { exitStatus } = await abortable(ended, signal, fed);
+      queue.setReadAhead(true);
+      await this.linger(Promise.all(read));
+      for (const reader of readers) reader.destroy();
+      await queue.flush();
       return exitStatus;
     } catch (error) {
       const code = failureCode(error);
@@ -102,17 +109,25 @@ export class Commands {
     const { id: containerId, facts } = known;
     const folder = this.folderOf(containerId);
     if (options.tty && options.resize) void this.resize(options.resize, { containerId });
+    const failed = new AbortController();
     // Input is passed only once the output is followed: the reply to the first line may come immediately.
     const passInput = () => {
       if (!stdin || !facts.container?.stdin) return;
-      const fed = this.feed(join(folder, 'stdin'), stdin, signal, undefined);
+      const fed = this.feed(join(folder, 'stdin'), stdin, signal).catch((error: unknown) => failed.abort(error));
       // With `stdinOnce`, only the first client that attaches can send input.
       if (facts.container.stdinOnce) void fed.then(() => this.closeInput({ containerId }));
     };
-    const output = followOutput(this.clock, folder, () => mayWriteLog(known), signal, passInput);
+    const output = followOutput(
+      this.clock,
+      folder,
+      () => mayWriteLog(known),
+      AbortSignal.any([signal, failed.signal]),
+      passInput,
+    );
     for await (const { stream, data } of output) {
       await (stream === 'stderr' ? options.onStderr(data) : options.onStdout(data));
     }
+    failed.signal.throwIfAborted();
   }
 
   /** A program's settings, without its arguments. */
@@ -135,29 +150,24 @@ export class Commands {
     return (JSON.parse(Buffer.from(container.spec.value).toString(), exact) as { process: Process }).process;
   }
 
-  /**
-   * Passes input on until it ends. The program of a command hears of that end; others may go on speaking to a
-   * container's own.
-   */
-  private async feed(
-    path: string,
-    input: NonNullable<ExecOptions['stdin']>,
-    signal: AbortSignal,
-    command: { readonly containerId: string; readonly execId: string } | undefined,
-  ): Promise<void> {
-    let writer: Socket | undefined;
+  /** Passes input on until it ends. Rejects if the pipe cannot be opened. */
+  private async feed(path: string, input: NonNullable<ExecOptions['stdin']>, signal: AbortSignal): Promise<void> {
+    const writer = await openFifoWriter(this.clock, path, signal);
+    if (!writer) return;
     try {
-      writer = await openFifoWriter(path);
-      const close = () => writer?.destroy();
-      signal.addEventListener('abort', close, { once: true });
-      input.pipe(writer);
-      await finished(writer, { readable: false });
+      await finished(input.pipe(writer), { readable: false, signal });
     } catch {
-      // The program reads no more.
+      // The program reads no more, or the client is gone.
     } finally {
-      writer?.destroy();
-      if (command) await this.closeInput(command);
+      writer.destroy();
     }
+  }
+
+  /** Waits in short steps, so that a pause of the agent does not use up the time in which it should read. */
+  private async linger(read: Promise<unknown>): Promise<void> {
+    const isRead = read.then(() => true);
+    for (let waitedMs = 0; waitedMs < LINGER_MS; waitedMs += LINGER_STEP_MS)
+      if (await Promise.race([isRead, this.clock.sleep(LINGER_STEP_MS)])) return;
   }
 
   private async closeInput(request: { readonly containerId: string; readonly execId?: string }): Promise<void> {
@@ -177,16 +187,18 @@ export class Commands {
   }
 }
 
-async function take(socket: Socket, give: TakeOutput, signal: AbortSignal): Promise<void> {
+async function take(socket: Socket, give: TakeOutput, queue: OutputQueue): Promise<void> {
   try {
-    for await (const data of socket) if (!signal.aborted) await give(data as Buffer);
+    for await (const data of socket) await queue.put(give, data as Buffer);
   } catch {
-    // The socket was closed.
+    // The socket was closed, or the reader failed, which the queue reports.
   }
 }
 
-function abortable<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+/** Also rejects if `input` does, because a command that did not get its input may still exit with 0. */
+function abortable<T>(work: Promise<T>, signal: AbortSignal, input: Promise<void> | undefined): Promise<T> {
   return new Promise((resolve, reject) => {
+    input?.catch(reject);
     const abort = () => reject(signal.reason as Error);
     if (signal.aborted) abort();
     signal.addEventListener('abort', abort, { once: true });

@@ -3,6 +3,9 @@ import { execFile } from 'node:child_process';
 import { close, constants, open as openFile } from 'node:fs';
 import { Socket } from 'node:net';
 import { promisify } from 'node:util';
+import { backoffMs } from '../../../base/backoff.js';
+import type { Clock } from '../../../base/clock.js';
+import { fallBackOn, unlessMissing } from '../../../base/expected-errors.js';
 
 const { O_NONBLOCK, O_RDONLY, O_WRONLY } = constants;
 /** Returns plain file descriptors: a socket closes the one that it was given, and nothing else may close it. */
@@ -38,6 +41,18 @@ export class FifoReader {
   }
 }
 
-/** Opens the write end; a reader must already exist. */
-export const openFifoWriter = async (path: string): Promise<Socket> =>
-  new Socket({ fd: await open(path, O_WRONLY | O_NONBLOCK), readable: false, writable: true });
+/**
+ * Opens the write end as soon as there is a reader. A shim opens its end in the background, sometimes after it has
+ * reported the program's start. Resolves with undefined if the pipe is removed or the signal aborts first.
+ */
+export async function openFifoWriter(clock: Clock, path: string, signal: AbortSignal): Promise<Socket | undefined> {
+  for (let attempt = 1; !signal.aborted; attempt++) {
+    const fd = await open(path, O_WRONLY | O_NONBLOCK)
+      .catch(fallBackOn(['ENXIO'], 'no reader' as const))
+      .catch(unlessMissing);
+    if (fd === undefined) break;
+    if (fd !== 'no reader') return new Socket({ fd, readable: false, writable: true });
+    await clock.sleep(backoffMs(attempt, { baseMs: 2, maxMs: 500 }));
+  }
+  return undefined;
+}

@@ -67,7 +67,7 @@ import {
 import { readDiskUse } from './disk-use.js';
 import { readCgroup } from '../cgroup-use.js';
 import { readStats } from './stats.js';
-import { dialAttach, readLogs, relay, runAttach, runExec } from './streams.js';
+import { dialAttach, mainProcess, readLogs, relay, runAttach, runExec } from './streams.js';
 import { StrictUsers, userOfProcess } from './users.js';
 
 export interface DockerRuntimeOptions {
@@ -348,7 +348,7 @@ export class DockerRuntime implements Runtime {
   async attachBeforeStart(id: string, options: Omit<ExecOptions, 'command'>, onAttached: () => void): Promise<void> {
     const connection = await dialAttach(this.engine, id, options);
     onAttached();
-    await relay(this.engine, connection, (docker) => docker.getContainer(id), options);
+    await relay(this.engine, this.deps.clock, connection, mainProcess(this.engine, id), options);
   }
 
   async portForward(sandboxId: string, port: number): Promise<Duplex> {

@@ -10,6 +10,7 @@ import type { Clock } from '../../../base/clock.js';
 import type { ExecOptions, LogChunk, LogOptions, TakeOutput } from '../runtime.js';
 import { RuntimeError } from '../runtime.js';
 import { killSession } from '../kill-session.js';
+import { OutputQueue } from '../output-queue.js';
 import type { DockerEngine } from './engine.js';
 
 /** A piece longer than this means that the stream is out of step; Docker's own are at most 16 KiB plus a time. */
@@ -98,7 +99,8 @@ export async function runExec(engine: DockerEngine, clock: Clock, id: string, op
     const connection = await engine.call((_, cancellable) => created.start({ ...start, ...cancellable }), {
       code: 'ERR_EXEC',
     });
-    await relay(engine, connection, () => created, options);
+    const hasExited = async () => !(await stateOf(engine, created.id)).Running;
+    await relay(engine, clock, connection, { terminal: () => created, hasExited }, options);
   } finally {
     if (options.signal.aborted && options.killOnAbort) await killExec(engine, clock, created.id);
   }
@@ -175,7 +177,7 @@ export async function runAttach(
     (stopped) => stopped && clock.timer(STOPPED_OUTPUT_MS, () => output.isSeen || done.abort()),
   );
   const takers = { onStdout: noting(options.onStdout), onStderr: noting(options.onStderr) };
-  await relay(engine, connection, (docker) => docker.getContainer(id), { ...options, ...takers, tty, signal });
+  await relay(engine, clock, connection, mainProcess(engine, id), { ...options, ...takers, tty, signal });
 }
 
 const isStopped = (engine: DockerEngine, id: string): Promise<boolean> =>
@@ -189,11 +191,37 @@ const isStopped = (engine: DockerEngine, id: string): Promise<boolean> =>
 /** What has the terminal: a container or an exec. */
 type Terminal = (docker: Docker) => { resize(options: object): Promise<unknown> };
 
+interface Program {
+  readonly terminal: Terminal;
+  readonly hasExited: () => Promise<boolean>;
+}
+
+export const mainProcess = (engine: DockerEngine, id: string): Program => ({
+  terminal: (docker) => docker.getContainer(id),
+  hasExited: () => isStopped(engine, id),
+});
+
+const EXIT_POLL_MS = 400;
+
+/**
+ * The engine discards the output that it could not buffer within two seconds of a program's exit. It may not answer
+ * about that program meanwhile, so a late answer counts as an exit.
+ */
+async function readAheadAtExit(clock: Clock, program: Program, queue: OutputQueue, ended: AbortSignal): Promise<void> {
+  for (await clock.sleep(EXIT_POLL_MS); !ended.aborted; await clock.sleep(EXIT_POLL_MS)) {
+    if (queue.isEmpty) continue;
+    const cancel = clock.timer(EXIT_POLL_MS, () => queue.setReadAhead(true));
+    queue.setReadAhead(await program.hasExited().catch(() => true));
+    cancel();
+  }
+}
+
 /** Copies both ways until the engine closes its side. */
 export async function relay(
   engine: DockerEngine,
+  clock: Clock,
   connection: Duplex,
-  terminal: Terminal,
+  program: Program,
   options: Omit<ExecOptions, 'command'>,
 ): Promise<void> {
   const close = () => connection.destroy();
@@ -203,10 +231,12 @@ export async function relay(
   connection.on('error', () => undefined);
   const ended = new AbortController();
   const input = options.stdin ? copyInput(options.stdin, connection, ended.signal) : undefined;
-  const sizes = options.resize ? applySizes(engine, terminal, options.resize, ended.signal) : undefined;
+  const sizes = options.resize ? applySizes(engine, program.terminal, options.resize, ended.signal) : undefined;
+  const queue = new OutputQueue(options.signal);
+  void readAheadAtExit(clock, program, queue, ended.signal);
   try {
     for await (const chunk of options.tty ? plain(connection) : demultiplex(connection)) {
-      await (chunk.stream === 'stderr' ? options.onStderr : options.onStdout)(chunk.data);
+      await queue.put(chunk.stream === 'stderr' ? options.onStderr : options.onStdout, chunk.data);
     }
   } catch (error) {
     if (!options.signal.aborted && !isClosed(error)) throw error;
@@ -217,6 +247,7 @@ export async function relay(
     await input;
     void sizes;
   }
+  await queue.flush();
 }
 
 /** Matches Node's errors for a stream that was closed prematurely; the exit code shows the outcome. */
