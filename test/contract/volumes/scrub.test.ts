@@ -1,7 +1,7 @@
 /** Bits that flip below a real btrfs. */
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -10,6 +10,8 @@ import { silentLogger as log } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { systemCommand, type Command } from '../../../src/platform/host/command.js';
 import { unmountBelow } from '../../../src/platform/host/mounts.js';
+import { removeDataDirectory } from '../../../src/installation/data-directory.js';
+import { uuidAt } from '../../../src/node/volumes/pool/btrfs-counters.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { PoolScrubDisk } from '../../../src/node/volumes/pool/scrub-disk.js';
 import { SCRUB_DELAY_MS, Scrubber } from '../../../src/node/volumes/pool/scrubber.js';
@@ -82,6 +84,22 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       await new PoolScrubDisk({ run }, pool).scrub(new AbortController().signal);
     }
     assert.deepEqual(started, ['', `--limit ${64 * MIB}`]);
+  });
+
+  it("leaves no record after the data directory's removal, and keeps those of other file systems", async () => {
+    await new PoolScrubDisk(command, pool).scrub(new AbortController().signal);
+    const [own, other] = [await uuidAt(command, pool.mount), randomUUID()].map(
+      (uuid) => `/var/lib/btrfs/scrub.status.${uuid}`,
+    ) as [string, string];
+    assert.ok(existsSync(own));
+    await writeFile(other, '');
+    try {
+      await unmountBelow(root);
+      await removeDataDirectory(command, root);
+      assert.deepEqual([existsSync(own), existsSync(other)], [false, true]);
+    } finally {
+      await rm(other, { force: true });
+    }
   });
 
   it('scrubs no faster than its limit', async () => {
