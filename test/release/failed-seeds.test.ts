@@ -7,7 +7,7 @@ import { runDataHistory, runRoleHistory, runTombstoneHistory, runWorkerHistory }
 import { runVolumeHistory } from '../simulation/volume-history.js';
 
 const SUITES = [
-  { name: 'volume history ', run: runVolumeHistory, seeds: [11512, 15138, 17589, 24022, 29339, 32161, 33777] },
+  { name: 'volume history ', run: runVolumeHistory, seeds: [11512, 15138, 17589, 24022, 29339, 32161, 33777, 5925020] },
   { name: 'data history ', run: runDataHistory, seeds: [344133, 28470466, 28470789, 31505026, 31505533] },
   { name: 'data history w', run: runWorkerHistory, seeds: [16075148] },
   { name: 'data history r', run: runRoleHistory, seeds: [16075085, 28470009, 28470017] },

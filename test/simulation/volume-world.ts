@@ -19,6 +19,7 @@ import { seededRandom } from '../../src/base/random.js';
 import { OUTDATED_MS } from '../../src/node/volumes/replicated/copy-tracker.js';
 import {
   finalSnapshotOf,
+  INSTANCE,
   leaseNameOf,
   stateOf,
   VOLUME_RENEW_MS,
@@ -432,7 +433,10 @@ export class World implements VolumeWorld {
     // The fault may end while its agent acts on it.
     const hasPoolFault = machine.hasPoolFault || reportsOf(this.volume).get(machine.name)?.fault === 'PoolFailed';
     this.note(how, label);
-    const isOwner = this.volumeNames.every((one) => this.lastAuthors.get(one) === machine);
+    // A machine may edit an annotation of a Lease that its clone holds.
+    const namesIt = (one: string) =>
+      this.lastLeases.get(one)?.metadata.annotations?.[INSTANCE]?.startsWith(`${label}-`) ?? true;
+    const isOwner = this.volumeNames.every((one) => this.lastAuthors.get(one) === machine && namesIt(one));
     const mayRunOn = !(this.leaving.has(machine) && machine.isPaused);
     if (how === 'killed' && isOwner && mayRunOn && !this.tally.has('full disk') && !this.tally.has('hung pool'))
       this.fail(`${label} was killed although the Lease was still its own`);

@@ -28,8 +28,10 @@ export class LabMachine implements Machine {
   }
 
   async open(engine: Engine, limitMs: number): Promise<void> {
-    await this.cluster.openHosts(3);
+    await this.cluster.lab.up(3);
+    // This replaces the host's disk, so the images are copied afterwards.
     await this.lab('confine', ...(this.needsThrottle ? ['--throttle'] : []));
+    await this.cluster.useHosts([1, 2, 3]);
     await engine.prepare?.(this.cluster);
     await this.cluster.startAgents(limitMs);
     this.keepAgentUp();
