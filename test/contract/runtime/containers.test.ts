@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { PassThrough } from 'node:stream';
+import { PassThrough, type Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
@@ -53,11 +53,11 @@ for (const kind of ['containerd', 'docker'] as const) {
       return id;
     }
 
-    const execWith = (script: string, take: TakeOutput) =>
+    const execWith = (script: string, take: TakeOutput, stdin?: Readable) =>
       runtime.exec(hardened, {
         command: ['sh', '-c', script],
         tty: false,
-        stdin: undefined,
+        stdin,
         onStdout: take,
         onStderr: take,
         signal: new AbortController().signal,
@@ -140,19 +140,28 @@ for (const kind of ['containerd', 'docker'] as const) {
       assert.equal(output, 'got hello\n');
     });
 
+    async function bytesAfterPause(size: number, pauseMs: number, stdin?: Readable): Promise<number> {
+      let bytes = 0;
+      const take = async (data: Uint8Array) => {
+        if (bytes === 0) await systemClock.sleep(pauseMs);
+        bytes += data.length;
+      };
+      assert.equal(await execWith(`head -c ${size} /dev/zero`, take, stdin), 0);
+      return bytes;
+    }
+
     // Output is at risk if it just fits into the pipes and the engine's buffer, so that the command can exit.
     it("gives all of a command's output to a reader that pauses past its exit", async () => {
       const sizes = (kind === 'docker' ? [13, 14, 15, 16, 17] : [1, 2, 3]).map((size) => size * 100_000);
-      const received = sizes.map(async (size) => {
-        let bytes = 0;
-        const take = async (data: Uint8Array) => {
-          if (bytes === 0) await systemClock.sleep(4_000);
-          bytes += data.length;
-        };
-        assert.equal(await execWith(`head -c ${size} /dev/zero`, take), 0);
-        return bytes;
-      });
-      assert.deepEqual(await Promise.all(received), sizes);
+      assert.deepEqual(await Promise.all(sizes.map((size) => bytesAfterPause(size, 4_000))), sizes);
+    });
+
+    it('gives all output to a slow reader that sends input after the exit', async () => {
+      for (const size of [150_000, 200_000, 250_000]) {
+        const stdin = new PassThrough();
+        const stopTyping = systemClock.interval(1, () => stdin.write('y'));
+        assert.equal(await bytesAfterPause(size, 500, stdin).finally(stopTyping), size);
+      }
     });
 
     it('ends a command whose child keeps the output open, silently or not', async () => {

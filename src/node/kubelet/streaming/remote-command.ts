@@ -251,6 +251,9 @@ async function commandOnChannels(connection: ChannelConnection, options: RemoteO
     resize: sizesOf(resize),
     signal: abort.signal,
   });
+  // Unread input would keep the connection paused, so that the client's close frame is never read.
+  stdin.destroy();
+  resize.destroy();
   // Before version 4 only a failure is reported, as text.
   const versioned = /^v[45]\./.test(connection.protocol);
   if (versioned) await connection.send(3, Buffer.from(JSON.stringify(outcome(result))));

@@ -126,6 +126,18 @@ describe('streaming to a client that reads slowly', () => {
     });
   }
 
+  it('closes a WebSocket whose command leaves its input unread', async () => {
+    const streams = { stdin: true, stdout: true, stderr: false, tty: false };
+    const run: RemoteRun = ({ stdin }) => once(stdin!, 'readable').then(() => 0);
+    const server = createServer().on('upgrade', (incoming: IncomingMessage, socket: Duplex, head: Buffer) =>
+      serveRemoteCommand(incoming, socket, head, streams, run, systemClock),
+    );
+    const client = new WebSocket(`ws://127.0.0.1:${await listen(server)}`, 'v5.channel.k8s.io');
+    await once(client, 'open');
+    for (let i = 0; i < 20; i++) client.send(Buffer.alloc(PIECE.length));
+    assert.equal((await once(client, 'close'))[0], 1000);
+  });
+
   it('slows a forwarded port over SPDY, and loses nothing', async () => {
     const socket = await upgraded('/forward', 'portforward.k8s.io');
     const pair = { port: '80', requestid: '1' };
