@@ -77,9 +77,17 @@ export function isTerminalPhase(phase: string | undefined): boolean {
   return phase === 'Failed' || phase === 'Succeeded';
 }
 
-export function statusOf(pod: Pod, name: string): ContainerStatus | undefined {
-  const { containerStatuses = [], initContainerStatuses = [], ephemeralContainerStatuses = [] } = pod.status ?? {};
-  return [...containerStatuses, ...initContainerStatuses, ...ephemeralContainerStatuses].find(
-    (status) => status.name === name,
-  );
+/** Every container of a pod is looked up at each sync, and a pod may have thousands. */
+const statusesByName = new WeakMap<readonly ContainerStatus[], ReadonlyMap<string, ContainerStatus>>();
+
+function statusIn(list: readonly ContainerStatus[] | undefined, name: string): ContainerStatus | undefined {
+  if (!list || list.length <= 16) return list?.find((status) => status.name === name);
+  if (!statusesByName.has(list))
+    statusesByName.set(list, new Map(list.toReversed().map((status) => [status.name, status])));
+  return statusesByName.get(list)?.get(name);
 }
+
+export const statusOf = ({ status }: Pod, name: string): ContainerStatus | undefined =>
+  statusIn(status?.containerStatuses, name) ??
+  statusIn(status?.initContainerStatuses, name) ??
+  statusIn(status?.ephemeralContainerStatuses, name);
