@@ -9,13 +9,14 @@ import { runVolumeHistory } from '../simulation/volume-history.js';
 const SUITES = [
   { name: 'volume history ', run: runVolumeHistory, seeds: [11512, 15138, 17589, 24022, 29339, 32161, 33777, 5925020] },
   { name: 'data history ', run: runDataHistory, seeds: [344133, 28470466, 28470789, 31505026, 31505533] },
-  { name: 'data history w', run: runWorkerHistory, seeds: [16075148] },
+  { name: 'data history w', run: runWorkerHistory, seeds: [5924649, 16075148] },
   { name: 'data history r', run: runRoleHistory, seeds: [16075085, 28470009, 28470017] },
   { name: 'data history t', run: runTombstoneHistory, seeds: [30] },
 ];
 
 /** The one problem that each of these histories still has. test/README.md describes them. */
 const KNOWN_ISSUES: Record<string, RegExp> = {
+  'data history w5924649': /^reclaimed: \S+ of persistentvolumeclaims\/blog\/files on w0, which nobody deleted .*$/,
   'data history w16075148': /^reclaimed: \S+ of persistentvolumeclaims\/blog\/cache-\w+-\w+-data on p1, .*$/,
   'data history r16075085': /^worker: w0 does not return .*$/,
   'data history t30':
