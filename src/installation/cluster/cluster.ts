@@ -10,6 +10,7 @@ import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { makeLargeTemporary } from '../../base/directories.js';
 import { runOrThrow, type Command } from '../../platform/host/command.js';
+import { dropping } from '../../platform/host/dropped-capabilities.js';
 import { OWN_ROOT } from '../program.js';
 import type { ClusterDescription } from './kind-config.js';
 import {
@@ -93,7 +94,9 @@ export class LocalClusters {
     }));
     await Promise.all(
       absolute.map((node, index) =>
-        this.docker(nodeArguments(cluster, node, program, index === 0 ? apiPort : undefined)),
+        dropping(program.withheld, (withheld) =>
+          this.docker(nodeArguments(cluster, node, { ...program, withheld }, index === 0 ? apiPort : undefined)),
+        ),
       ),
     );
     return apiPort;

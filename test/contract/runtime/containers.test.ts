@@ -7,6 +7,7 @@ import { PassThrough, type Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
+import { withheldCapabilities } from '../../../src/installation/cluster/node-container.js';
 import { ContainerdRuntime } from '../../../src/node/runtime/containerd/containerd-runtime.js';
 import { DockerRuntime } from '../../../src/node/runtime/docker/docker-runtime.js';
 import { wasOomKilled, memoryCgroupOf } from '../../../src/node/runtime/oom.js';
@@ -103,6 +104,14 @@ for (const kind of ['containerd', 'docker'] as const) {
     it('has the same limit of open files everywhere', async () => {
       const limit = await openFilesLimit(mayRaiseLimits(await lowestOomScore()));
       assert.equal(await shell(runtime, hardened, 'ulimit -Sn; ulimit -Hn'), `${limit}\n${limit}`);
+    });
+
+    it('drops capabilities, also those that its machine lacks', async () => {
+      const dropCapabilities = [...withheldCapabilities(), 'CHOWN'];
+      const id = await run('dropped', { dropCapabilities });
+      const bound = BigInt(`0x${await shell(runtime, id, "awk '/CapBnd/ { print $2 }' /proc/self/status")}`);
+      // CHOWN is bit 0, and DAC_OVERRIDE is bit 1.
+      assert.equal(bound & 0b11n, 0b10n);
     });
 
     it('shares 64 MiB of /dev/shm with its pod', async () => {

@@ -1,4 +1,5 @@
 /** The life of one engine container, idempotent where the engine is not. */
+import { dropping } from '../../../platform/host/dropped-capabilities.js';
 import { RuntimeError, type RuntimeErrorCode, type Warn } from '../runtime.js';
 import { statusOf, type DockerEngine, type EngineRequest } from './engine.js';
 import { inspectContainer, type InspectionCache } from './inspection-cache.js';
@@ -9,6 +10,11 @@ import { LABEL, podOf } from './labels.js';
 const STOP_SLACK_MS = 30_000;
 /** The status for a container that is already running, or already stopped. */
 const NOT_MODIFIED = 304;
+
+interface CreateBody {
+  readonly Image?: string;
+  readonly HostConfig?: { readonly CapDrop?: readonly string[] };
+}
 
 export class EngineContainers {
   private readonly removals = new Map<string, Promise<void>>();
@@ -21,7 +27,19 @@ export class EngineContainers {
   ) {}
 
   /** Creates; a leftover of the same pod and attempt that holds the name and does not run is replaced. */
-  async create(name: string, body: object, podUid: string, code: RuntimeErrorCode, warn?: Warn): Promise<string> {
+  create(name: string, body: CreateBody, podUid: string, code: RuntimeErrorCode, warn?: Warn): Promise<string> {
+    return dropping(body.HostConfig?.CapDrop ?? [], (CapDrop) =>
+      this.createOrReplace(name, { ...body, HostConfig: { ...body.HostConfig, CapDrop } }, podUid, code, warn),
+    );
+  }
+
+  private async createOrReplace(
+    name: string,
+    body: object,
+    podUid: string,
+    code: RuntimeErrorCode,
+    warn?: Warn,
+  ): Promise<string> {
     const request = { method: 'POST', path: '/containers/create', query: { name }, body, answer: 'json' } as const;
     const attempt = async () => {
       // This avoids `createContainer`, which drops the warnings and repeats the whole body, with the pod's secrets, in
