@@ -4,6 +4,7 @@ import { LEASES, PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
 import { nodesOfVolume } from '../../src/api/storage/claims.js';
 import { copyStateOf } from '../../src/api/storage/current-copies.js';
 import { GIVE_UP, LEFT_BEHIND } from '../../src/api/storage/lease-notes.js';
+import { RECHECK_MS } from '../../src/node/volumes/replicated/copy-sender.js';
 import { LEASE_NAMESPACE, leaseNameOf, leastOf, stateOf } from '../../src/node/volumes/replicated/lease-plan.js';
 import { MOVED_LOOK_MS } from '../../src/node/volumes/replicated/moved-copies.js';
 import { ADOPT_MS } from '../../src/node/volumes/replicated/repair-plan.js';
@@ -133,6 +134,31 @@ describe('the two volumes of a pod', function () {
     a.startAgent();
     await runsOn(b);
   });
+
+  for (const fault of ['isReadOnly', 'isUnreadable'] as const) {
+    for (const peers of [2, 3]) {
+      it(`leave a pool that fails between a snapshot and its transfer: ${fault}, ${peers} peers`, async () => {
+        await found(peers);
+        const before = new Set(a.image.snapshots.keys());
+        await until('a snapshot is taken', () => [...a.image.snapshots.keys()].some((one) => !before.has(one)));
+        world.note('full disk');
+        a[fault] = true;
+        await runsOn(b);
+      });
+    }
+
+    it(`start at their copy if the pool fails while they are unused: ${fault}`, async () => {
+      await found();
+      world.isScaledUp = false;
+      await until('they are released', () => !world.lease?.spec?.holderIdentity);
+      world.note('full disk');
+      a[fault] = true;
+      await world.clock.run(3 * RECHECK_MS);
+      assert.deepEqual(copyStateOf(world.volume, world.lease, () => true)?.current, ['b']);
+      world.isScaledUp = true;
+      await runsOn(b);
+    });
+  }
 
   it('leave a pool that hangs while their writers are fenced', async () => {
     await found();

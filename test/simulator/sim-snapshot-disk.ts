@@ -151,6 +151,7 @@ export class SimSnapshotDisk {
 
   async send(_volume: string, number: SnapshotNumber, base: SnapshotNumber | undefined): Promise<Readable> {
     await Promise.resolve();
+    if (this.deps.isReadOnly()) throw new PoolError('ERR_POOL', 'read-only file system');
     const parent = base && this.deps.image.snapshots.get(numberText(base));
     if (!parent && this.deps.image.isRotten) throw new Error('input/output error');
     return streamOf({ content: this.need(number).content, base: parent?.content });

@@ -29,6 +29,7 @@ export interface CopyRoundsDeps {
   readonly isHere: (volume: string) => Promise<boolean>;
   /** Resolves when skein itself has stopped changing the volume, so that its final snapshot has all of it. */
   readonly leaveAlone?: (volume: string) => Promise<void>;
+  readonly isPoolFailing?: () => Promise<boolean>;
 }
 
 /** A volume while this node holds it. Times are monotonic. */
@@ -129,6 +130,8 @@ export class CopyRounds {
       { parts, isNew: true, isAnyWaiting, onArrived },
       maySend ? targets : [],
     );
+    // If this pool is at fault, the copies stay current as after a power cut. Otherwise the volume could not fail over.
+    if (reached.length === 0 && targets.length > 0 && (await this.deps.isPoolFailing?.())) return;
     const isQuiet = reached.length === plan.targets.length && bytes < QUIET_BYTES;
     const isHolder = () => maySend && members.every(({ volume }) => leases.holding().has(volume));
     const outcomes = parts.map((part) => {

@@ -159,7 +159,6 @@ export class CopySender {
   private async prepare(sending: Sending, { isNew, isCopy }: Shipment, signal: AbortSignal): Promise<boolean> {
     const { transport, leases } = this.deps;
     const { volume, number, target } = sending;
-    const snapshots = await this.deps.snapshots();
     const there = await transport.list(target, volume, signal);
     const newest = newestOf(there);
     if (newest && compareNumbers(newest, number) === 0 && !isNew) return false;
@@ -168,6 +167,8 @@ export class CopySender {
       leases.raiseTerm(volume, newest.term);
       throw new Error('it has a snapshot with this number or a higher one');
     }
+    // Not earlier: a copy that needs nothing is current even if this machine's pool has failed.
+    const snapshots = await this.deps.snapshots();
     sending.base = commonNumber(await snapshots.list(volume), there);
     return true;
   }

@@ -40,15 +40,24 @@ export class PoolHealth {
   async check(writes: boolean): Promise<void> {
     if (this.waitedMs !== undefined) return void (this.waitedMs += CHECK_MS);
     this.waitedMs = 0;
-    let failure: PoolFailure | undefined;
-    try {
-      if (await this.disk.isReadOnly()) failure = 'is read-only';
-      else await this.disk.probe(writes);
-    } catch (error) {
-      if (!this.refusal) this.log.warn('the volume pool cannot be read', { error: errorText(error) });
-      failure = 'cannot be read';
-    }
+    const failure = await this.probe(writes);
     this.refusal = failure && { failure, forMs: this.refusal ? this.refusal.forMs + CHECK_MS : 0 };
     this.waitedMs = undefined;
+  }
+
+  /** Whether the pool fails at this moment, however briefly. Never rejects. */
+  async isFailing(): Promise<boolean> {
+    return this.isStalled || (await this.probe(false)) !== undefined;
+  }
+
+  private async probe(writes: boolean): Promise<PoolFailure | undefined> {
+    try {
+      if (await this.disk.isReadOnly()) return 'is read-only';
+      await this.disk.probe(writes);
+      return undefined;
+    } catch (error) {
+      if (!this.refusal) this.log.warn('the volume pool cannot be read', { error: errorText(error) });
+      return 'cannot be read';
+    }
   }
 }

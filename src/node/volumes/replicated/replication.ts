@@ -152,6 +152,7 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
       snapshots: () => disk.snapshots(),
       isHere: (volume) => disk.hasVolume(volume),
       isStalled: () => health.isStalled,
+      isPoolFailing: () => health.isFailing(),
       staysInUse: (volume) => users.of(volume).some(({ metadata }) => !metadata.deletionTimestamp),
       suitsPods: (volume, other) => users.suit(volume, other),
       onLag: (volume, behindMs) => conditions.tellLag(volume, behindMs, (registeredPeers()?.length ?? Infinity) > 2),
