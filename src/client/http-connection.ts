@@ -88,6 +88,12 @@ export class UnreachableError extends ApiError {
 
 export const isUnreachable = (error: unknown): error is UnreachableError => error instanceof UnreachableError;
 
+/** The write was not done, and will not be. A peer's 503 says so, but a connection that broke does not. */
+export function isRefusal(error: unknown): boolean {
+  if (isUnreachable(error)) return error.socketCode === 'ECONNREFUSED';
+  return error instanceof ApiError && (error.code < 500 || error.code === 503);
+}
+
 const DEFAULTS = {
   connectTimeoutMs: 10_000,
   requestTimeoutMs: 60_000,

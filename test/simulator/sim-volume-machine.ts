@@ -9,6 +9,7 @@ import type { Logger } from '../../src/base/log.js';
 import { noMetrics } from '../../src/base/metrics.js';
 import type { Random } from '../../src/base/random.js';
 import type { Client } from '../../src/client/client.js';
+import { UnreachableError } from '../../src/client/http-connection.js';
 import { Informer } from '../../src/client/informer.js';
 import { PoolError } from '../../src/node/volumes/pool/volume-pool.js';
 import { createReplication, type Replication } from '../../src/node/volumes/replicated/replication.js';
@@ -367,7 +368,9 @@ export class VolumeMachine {
       }
       const answer = await request();
       await clock.sleep(this.delayMs());
-      if (!world.hasMajority(this) || random.int(100) === 0) throw timeout('the answer was lost');
+      if (!world.hasMajority(this)) throw timeout('the answer was lost');
+      // A worker's requests cross a connection, which may break.
+      if (random.int(100) === 0) throw new UnreachableError('peer', 'ECONNRESET', 'the answer was lost', undefined);
       return answer;
     };
     const write = <T>(request: () => Promise<T>) =>

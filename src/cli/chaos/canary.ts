@@ -3,8 +3,8 @@
  * peer, with ever higher numbers, so that what was acknowledged and is not there in the end is noticed.
  */
 import type { Clock } from '../../base/clock.js';
-import { isUnreachable } from '../../client/http-connection.js';
-import { ApiError, isNotFound } from '../../api/errors.js';
+import { isRefusal } from '../../client/http-connection.js';
+import { isNotFound } from '../../api/errors.js';
 import type { ResourceRef } from '../../api/resource.js';
 import type { KubeObject } from '../../api/object.js';
 import { Register, registerValue, type Outcome } from './registers.js';
@@ -132,8 +132,4 @@ export class Canary {
   }
 }
 
-/** A connection that was never made, a refusal by the API or a 503 from a peer means that nothing was done. */
-function outcomeOf(error: unknown): Outcome {
-  if (isUnreachable(error)) return error.socketCode === 'ECONNREFUSED' ? 'refused' : 'unknown';
-  return error instanceof ApiError && (error.code < 500 || error.code === 503) ? 'refused' : 'unknown';
-}
+const outcomeOf = (error: unknown): Outcome => (isRefusal(error) ? 'refused' : 'unknown');

@@ -7,6 +7,7 @@ import { errorText, type Logger } from '../../../base/log.js';
 import type { LeaseNotes } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
+import { isRefusal } from '../../../client/http-connection.js';
 import { allEnded, lineageFrom, othersIn, unmirrored, type GroupWriter } from './group-writer.js';
 import { indirectIn, isSameGroup, leaseIn, type Group } from './groups.js';
 import {
@@ -25,7 +26,7 @@ import {
   termOf,
   type Local,
 } from './lease-plan.js';
-import { isRefusal, type LeaseWriter } from './lease-writer.js';
+import type { LeaseWriter } from './lease-writer.js';
 import { continued, withHead, type Lineage } from './lineage.js';
 import type { Liveness } from './liveness.js';
 import { compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';

@@ -2,12 +2,13 @@
 import { rfc3339Micro, type Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { MachineInstance } from '../../../platform/host/machine-instance.js';
-import { ApiError, isAlreadyExists, isConflict, isForbidden, isNotFound } from '../../../api/errors.js';
+import { isAlreadyExists, isConflict, isForbidden, isNotFound } from '../../../api/errors.js';
 import type { OwnerReference } from '../../../api/object.js';
 import { LEASES } from '../../../api/resource.js';
 import { linksOf } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Client } from '../../../client/client.js';
+import { isRefusal } from '../../../client/http-connection.js';
 import { VolumeError } from '../volume-error.js';
 import { groupAt, type Group } from './groups.js';
 import {
@@ -43,9 +44,6 @@ export type Author = 'self' | 'earlier-boot' | 'other';
 const MAX_READS = 8;
 
 const isOutrun = (error: unknown) => isConflict(error) || isAlreadyExists(error) || isNotFound(error);
-/** The write was not done, and will not be. */
-export const isRefusal = (error: unknown): boolean =>
-  error instanceof ApiError && (error.code < 500 || error.code === 503);
 
 export class LeaseWriter {
   readonly receipts: Receipts;

@@ -4,6 +4,7 @@ import { seededRandom } from '../../../../../src/base/random.js';
 import { forbidden, serviceUnavailable } from '../../../../../src/api/errors.js';
 import { LEASES } from '../../../../../src/api/resource.js';
 import type { Lease } from '../../../../../src/api/types/coordination-v1.js';
+import { UnreachableError } from '../../../../../src/client/http-connection.js';
 import { Informer } from '../../../../../src/client/informer.js';
 import {
   LEASE_NAMESPACE,
@@ -122,17 +123,32 @@ describe('the right to write to a volume', () => {
     assert.deepEqual([await a.abandon('v'), holder()], [true, '']);
   });
 
-  it('is asked for anew when nobody knows whether it was given back', async () => {
-    const update = client.update.bind(client);
-    client.update = async (...args) => {
-      client.update = update;
-      await update(...args);
-      throw new Error('the answer was lost');
+  for (const error of [
+    new Error('the answer was lost'),
+    new UnreachableError('peer', 'ECONNRESET', 'the connection was lost', undefined),
+  ]) {
+    const loseNextAnswer = () => {
+      const update = client.update.bind(client);
+      client.update = async (...args) => {
+        client.update = update;
+        await update(...args);
+        throw error;
+      };
     };
-    await assert.rejects(a.release('v', COPY), /lost/);
-    await a.acquire('v');
-    assert.equal(holder(), 'a');
-  });
+
+    it(`is asked for anew when nobody knows whether it was given back, since ${error.message}`, async () => {
+      loseNextAnswer();
+      await assert.rejects(a.release('v', COPY), /lost/);
+      await a.acquire('v');
+      assert.equal(holder(), 'a');
+    });
+
+    it(`keeps its writers after a renewal that took effect although ${error.message}`, async () => {
+      loseNextAnswer();
+      await pass(VOLUME_TAKEOVER_MS);
+      assert.deepEqual([stopped, [...frozen], a.holding().has('v')], [[], [], true]);
+    });
+  }
 
   it('is not given back with a snapshot from before the last pod', async () => {
     const { grants } = a;
