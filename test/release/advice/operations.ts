@@ -175,6 +175,8 @@ export const maintenance: Suite = {
           await Promise.all([agent.kill(), ended]);
         },
         restart(1),
+        // An agent that stops before its node is ready again keeps the record, and reports it once more.
+        (site) => site.until('the return', () => site.shell('test ! -e "$SKEIN_DATA_DIR/last-shutdown"; echo gone')),
       ),
       expect: { ShutdownUnsafe: [/h1: the last shutdown was incomplete: the agent was killed/, /restart the agent/] },
       fix: restart(1),
