@@ -119,7 +119,7 @@ export class VolumeQuota {
 /** The counters are in memory, and a read through the thread pool would cost many times as much. */
 function counterAt(path: string): number {
   try {
-    return Number(readFileSync(path, 'latin1'));
+    return Number(readFileSync(path, 'utf8'));
   } catch (error) {
     return fallBackOn(['ENOENT', 'ENODEV', 'EACCES'], NaN)(error);
   }
