@@ -2,11 +2,14 @@
  * Gossip on top of gossipsub, with what it lacks: an envelope with a nonce (it drops repeated payloads) and the
  * sender's id (as the sender claims it: every peer that gets this far is admitted), duplicate removal across both ways
  * of delivery, and direct delivery over streams where gossipsub has no way yet or any more (it loses early messages in
- * small clusters, and everything beyond its message limit, without a word).
+ * small clusters, and everything beyond its message limit, without a word). It also stops sending to a peer when the
+ * older of two connections to it is aborted, so each way of delivery forwards what came by the other.
  */
 import type { GossipSub } from '@libp2p/gossipsub';
+import type { Stream } from '@libp2p/interface';
 import type { Random } from '../../base/random.js';
 import type { PeerId } from '../transport.js';
+import type { Node } from './node.js';
 
 /** The channel of envelopes that are delivered directly. */
 export const GOSSIP_CHANNEL = 'skein.gossip';
@@ -41,9 +44,13 @@ export class Gossip {
   ) {}
 
   /** Begins to use gossipsub, for the topics that have handlers already, too. */
-  attach(pubsub: GossipSub): void {
+  attach(node: Node): void {
+    const { pubsub } = node.services;
     this.pubsub = pubsub;
-    pubsub.addEventListener('message', (event) => this.receive(event.detail.data));
+    pubsub.addEventListener('message', ({ detail: { topic, data } }) => {
+      const from = this.deliver(data)?.from;
+      if (from !== undefined) this.fillIn(data, new Set([from, ...withinReach(node, topic)]));
+    });
     for (const topic of this.handlers.keys()) pubsub.subscribe(topic);
   }
 
@@ -62,28 +69,36 @@ export class Gossip {
   }
 
   publish(topic: string, message: Uint8Array): void {
-    const { pubsub } = this;
-    if (!pubsub) return;
+    if (!this.pubsub) return;
     const nonce = this.random.bytes(NONCE_BYTES);
     this.remember(Buffer.from(nonce).toString('latin1'));
     const envelope = encode(nonce, this.self, topic, message);
-    if (envelope.length > MAX_GOSSIP_BYTES) {
-      this.sendTo(this.direct.peers(), envelope);
-      return;
-    }
-    pubsub.publish(topic, envelope).then(
-      ({ recipients }) => this.fillIn(envelope, new Set(recipients.map((peer) => peer.toString()))),
+    if (envelope.length > MAX_GOSSIP_BYTES) this.sendTo(this.direct.peers(), envelope);
+    else this.spread(topic, envelope, []);
+  }
+
+  /** An envelope from a stream. Malformed ones are dropped. */
+  receive(envelope: Uint8Array): void {
+    const decoded = this.deliver(envelope);
+    if (decoded && this.handlers.has(decoded.topic) && envelope.length <= MAX_GOSSIP_BYTES)
+      this.spread(decoded.topic, envelope, [decoded.from]);
+  }
+
+  /** `informed` are the peers that have the envelope already. */
+  private spread(topic: string, envelope: Uint8Array, informed: readonly PeerId[]): void {
+    this.pubsub?.publish(topic, envelope).then(
+      ({ recipients }) => this.fillIn(envelope, new Set([...informed, ...recipients.map(String)])),
       (error: unknown) => {
         this.direct.failed(error);
-        this.fillIn(envelope, new Set());
+        this.fillIn(envelope, new Set(informed));
       },
     );
   }
 
-  /** An envelope from gossipsub or from a stream. Malformed ones are dropped. */
-  receive(envelope: Uint8Array): void {
+  /** Calls the handlers. Undefined if the envelope is malformed or a duplicate. */
+  private deliver(envelope: Uint8Array): Envelope | undefined {
     const decoded = decode(envelope);
-    if (!decoded || !this.remember(decoded.nonce)) return;
+    if (!decoded || !this.remember(decoded.nonce)) return undefined;
     for (const handler of this.handlers.get(decoded.topic) ?? []) {
       try {
         handler(decoded.from, decoded.message);
@@ -92,6 +107,7 @@ export class Gossip {
         this.direct.handlerFailed(decoded.topic, error);
       }
     }
+    return decoded;
   }
 
   private fillIn(envelope: Uint8Array, reached: ReadonlySet<string>): void {
@@ -117,6 +133,17 @@ export class Gossip {
     }
     return true;
   }
+}
+
+/** The subscribers to which gossipsub has a stream. It opens no new one on a connection that it has seen before. */
+function withinReach(node: Node, topic: string): string[] {
+  const { pubsub } = node.services;
+  const carriesGossip = ({ direction, protocol }: Stream) =>
+    direction === 'outbound' && pubsub.protocols.includes(protocol);
+  return pubsub
+    .getSubscribers(topic)
+    .filter((peer) => node.getConnections(peer).some(({ streams }) => streams.some(carriesGossip)))
+    .map(String);
 }
 
 interface Envelope {

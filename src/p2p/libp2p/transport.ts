@@ -169,7 +169,7 @@ export class Libp2pTransport implements Transport {
       const listening = node.getMultiaddrs().map(hostPortOf);
       this.addresses = [...new Set(listening.filter((address) => address !== undefined))];
     }
-    this.gossip.attach(node.services.pubsub);
+    this.gossip.attach(node);
     await this.book.open(({ id, addresses }) => this.dialer.add(id, addresses, this.addresses));
     this.dialer.start();
     this.searchLink(false);
