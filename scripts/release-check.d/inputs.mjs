@@ -10,7 +10,8 @@ const BUILD =
 const DRIVER = 'scripts/release-check';
 const IS_CODE = /\.([cm]?js|tsx?|sh)$|\/[^./]+$/;
 const COMMENT_LINE = /^\s*(# |\/\/|\/\*|\* )/;
-const PATH_FROM_ROOT = /\b(?:test|scripts|docs)\/[\w./-]*/g;
+/** The end of a host name, as in `shop.test/`, is not a folder. */
+const PATH_FROM_ROOT = /(?<!\w\.)\b(?:test|scripts|docs)\/[\w./-]*/g;
 const RELATIVE_PATH = /(?<=['"`])\.\.?\/[\w./-]*|(?<=new URL\(['`])[\w.][\w./-]*/g;
 
 /** The function of a step and all that it calls, from the output of bash's `declare -f`. */

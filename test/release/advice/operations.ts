@@ -89,7 +89,7 @@ export const operations: Suite = {
     {
       when: 'the receiver of alerts is down',
       provoke: 'echo "http://$ADDRESS:8099/beat" | skein alerts add monitor --type heartbeat',
-      expect: { AlertsUndelivered: [/monitor fails.*refused/, /skein alerts test/] },
+      expect: { AlertsUndelivered: [/monitor fails.*refused/, /skein alerts test\b/] },
       fix: 'serve 8099; printed skein',
     },
     {

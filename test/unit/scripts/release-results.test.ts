@@ -34,7 +34,7 @@ describe('scripts/release-check, with two steps in a repository of its own', fun
     for (const name of ['release-check.d/results.mjs', 'release-check.d/inputs.mjs', 'release-search'])
       cpSync(`scripts/${name}`, join(cwd, 'scripts', name));
     write('test/one.ts', "import './harness.js';");
-    write('test/harness.ts', "join(ROOT, 'test/fixtures');");
+    write('test/harness.ts', "join(ROOT, 'test/fixtures'); fetch('http://shop.test/');");
     write(
       'scripts/release-check',
       readFileSync('scripts/release-check', 'utf8').replace(/^SEARCH_ONLY=\([^)]*\)/m, STEPS),
