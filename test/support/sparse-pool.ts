@@ -1,25 +1,32 @@
 /** Pool files on loop devices that pass discards on. Each function returns what removes its device after the unmount. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { eventually } from './eventually.js';
 
+const LOOP_CTL_ADD = 0x4c80;
 const LOOP_CTL_REMOVE = 0x4c81;
-const REMOVE = `import fcntl, os, sys; fcntl.ioctl(os.open('/dev/loop-control', os.O_RDWR), ${LOOP_CTL_REMOVE}, int(sys.argv[1]))`;
+const CONTROL = "import fcntl, os, sys; fcntl.ioctl(os.open('/dev/loop-control', os.O_RDWR), *map(int, sys.argv[1:]))";
 
 /** A device that a pool has used before has discards turned off for good, so this makes a new one. */
 export function mountOnNewLoop(dataDir: string): () => Promise<void> {
   let number = 2_000 + (process.pid % 100_000);
   while (existsSync(`/sys/block/loop${number}`)) number++;
   const device = `/dev/loop${number}`;
+  execFileSync('python3', ['-c', CONTROL, String(LOOP_CTL_ADD), String(number)]);
+  // The kernel adds no nodes to the /dev of a system container.
+  const needsNode = !existsSync(device);
+  const majorAndMinor = readFileSync(`/sys/block/loop${number}/dev`, 'utf8').trim().split(':');
+  if (needsNode) execFileSync('mknod', ['-m', '600', device, 'b', ...majorAndMinor]);
   execFileSync('losetup', [device, join(dataDir, 'volumes/pool.img')]);
   execFileSync('mount', ['-o', 'noatime,nodiscard', device, join(dataDir, 'volumes/btrfs')]);
   execFileSync('losetup', ['--detach', device]);
   return async () => {
     // The device stays if another process has been given it meanwhile.
     await eventually(`${device} is released`, 20_000, () => !execFileSync('losetup', ['-l']).includes(dataDir));
-    spawnSync('python3', ['-c', REMOVE, String(number)]);
+    spawnSync('python3', ['-c', CONTROL, String(LOOP_CTL_REMOVE), String(number)]);
+    if (needsNode) rmSync(device);
   };
 }
 
