@@ -5,6 +5,9 @@
 import assert from 'node:assert/strict';
 import { runDoubtHistory } from '../simulation/data/doubts.js';
 import { runDataHistory, runRoleHistory, runTombstoneHistory, runWorkerHistory } from '../simulation/data/history.js';
+import { History } from '../simulation/federation/history.js';
+import { wholeStage } from '../simulation/federation/whole-stage.js';
+import { EXCLUSIVE, within, World } from '../simulation/federation/world.js';
 import { runVolumeHistory } from '../simulation/volume-history.js';
 
 const SUITES = [
@@ -40,4 +43,19 @@ describe('histories that once failed', function () {
       });
     }
   }
+
+  it('federation history 5924788 has only its known issue', () =>
+    within(new World(5924788, { a: 3, b: 1 }), async (world) => {
+      await world.open(EXCLUSIVE);
+      const stage = wholeStage(world);
+      const [home] = stage.sites;
+      const { assertHasAllObjects } = home;
+      const hasDatabase = () => world.running(world.a).includes('db-0');
+      // The history's other checks run as usual, and this one runs once the database's restart back-off has passed.
+      home.assertHasAllObjects = () => assert.ok(!hasDatabase(), 'this history passes now: remove its exception');
+      await new History(stage, world.seed).run(6);
+      await world.until('the database runs', hasDatabase, 30_000);
+      assertHasAllObjects();
+      world.assertNeverTwice();
+    }));
 });
