@@ -1,7 +1,7 @@
 /** Replays the seed that `scripts/chaos` once failed on, up to the fault that failed. Run by `scripts/release-check chaos`. */
 import assert from 'node:assert/strict';
 import { callCounts } from '../chaos/calls.js';
-import { ENGINES } from '../chaos/database.js';
+import { rowsFile } from '../chaos/rows-file.js';
 import { ChaosRun } from '../chaos/run.js';
 import { DEFAULT_LIMITS, verdictText } from '../chaos/verdict.js';
 import { HttpLoad } from '../e2e/harness/http-load.js';
@@ -22,7 +22,7 @@ describe('chaos seed 283237', function () {
     hosts: 3,
     forMs: Infinity,
     maxFaults: FAULTS,
-    database: ENGINES['file'],
+    database: rowsFile,
     log(text) {
       if (text.startsWith(LAST_FAULT)) splitAtMs = Date.now();
       note(text);

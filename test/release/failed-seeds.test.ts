@@ -49,7 +49,7 @@ describe('histories that once failed', function () {
       await world.open(EXCLUSIVE);
       const stage = wholeStage(world);
       const [home] = stage.sites;
-      const { assertHasAllObjects } = home;
+      const assertHasAllObjects = home.assertHasAllObjects.bind(home);
       const hasDatabase = () => world.running(world.a).includes('db-0');
       // The history's other checks run as usual, and this one runs once the database's restart back-off has passed.
       home.assertHasAllObjects = () => assert.ok(!hasDatabase(), 'this history passes now: remove its exception');
