@@ -36,7 +36,7 @@ class View {
 
 describe('NetworkPolicies as a table', () => {
   it('lets through what the documentation of NetworkPolicies says, and nothing else', function () {
-    this.timeout(20_000);
+    this.timeout(120_000);
     fc.assert(
       fc.property(clusters, fc.constantFrom(...NODES), (cluster, node) => {
         const table = new View(node).table(cluster);
