@@ -16,8 +16,8 @@ async function run(title, command, ...args) {
 }
 
 const bin = (name) => `node_modules/.bin/${name}`;
-// It has one thread, and takes longer than all the rest.
-const formatted = run('format', bin('prettier'), '--check', '--log-level', 'warn', 'src', 'test', 'scripts', 'config');
+// Without its cache, it takes longer than all the rest.
+const formatted = run('format', process.execPath, 'scripts/check/format.mjs');
 await run('types', bin('tsc'), '--noEmit');
 await run('types of the dashboard', bin('tsc'), '-p', 'src/ui');
 await run('types of the scripts in JavaScript', bin('tsc'), '-p', 'scripts/check/tsconfig.javascript.json');
