@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { parseRegExpLiteral, type AST } from '@eslint-community/regexpp';
 import { diskFiles } from '../../../src/cli/compose/project.js';
 import { readProject } from '../../../src/compose/read/project.js';
 import { Field } from '../../../src/compose/translate/field.js';
@@ -16,7 +17,7 @@ import { COMPARISON, copyProject, PROJECTS, UNRUNNABLE, variablesOf } from '../.
 
 const ROOT = join(COMPARISON, '../../..');
 /** These numbers may only go down. */
-const MOST = { differences: 18, keysNotRun: 35 };
+const MOST = { differences: 18, excusedKinds: 69, excusedFacts: 250, keysNotRun: 35 };
 /** The reader resolves these before the translation. */
 const KEYS_OF_READER = [
   'include',
@@ -46,6 +47,26 @@ function pathsIn(value: unknown, path: readonly (string | number)[] = []): strin
     const below = [...path, Array.isArray(value) ? 0 : key];
     return [patternOf(below), ...pathsIn(item, below)];
   });
+}
+
+/** Writes out each choice of a pattern: `a(b|c)` gives `a(b)` and `a(c)`. */
+function choicesOf({ alternatives }: { readonly alternatives: readonly AST.Alternative[] }): string[] {
+  const ofElement = (element: AST.Element): string[] => {
+    if (element.type === 'Quantifier')
+      return ofElement(element.element).map((choice) => choice + element.raw.slice(element.element.raw.length));
+    const isGroup = element.type === 'CapturingGroup' || element.type === 'Group';
+    return isGroup ? choicesOf(element).map((choice) => `(${choice})`) : [element.raw];
+  };
+  return alternatives.flatMap(({ elements }) =>
+    elements.map(ofElement).reduce((heads, tails) => heads.flatMap((head) => tails.map((tail) => head + tail)), ['']),
+  );
+}
+
+/** The part of a choice that matches a fact's name, with its groups closed. */
+function namePatternOf(choice: string): RegExp {
+  const [name = ''] = choice.split(': ');
+  const unclosed = name.split('(').length - name.split(')').length;
+  return new RegExp(`${name}${')'.repeat(unclosed)}$`);
 }
 
 /** The keys that a project has, those that the translation looks for, and the warnings. */
@@ -129,5 +150,21 @@ describe('the comparison with Docker Compose', () => {
       DIFFERENCES.map(({ title }) => title),
     );
     assert.ok(DIFFERENCES.length <= MOST.differences);
+  });
+
+  // A further choice in a row's pattern raises the first number, and a wider wildcard the second.
+  it('excuses no more facts than before, in whichever row', async () => {
+    const kinds = DIFFERENCES.flatMap(({ facts }) => choicesOf(parseRegExpLiteral(facts).pattern));
+    const patterns = kinds.map(namePatternOf);
+    let excusedFacts = 0;
+    for (const project of PROJECTS) {
+      const names = Object.keys(await readRecord(project)).map((key) => `${project.name} ${key}`);
+      excusedFacts += names.filter((name) => patterns.some((pattern) => pattern.test(name))).length;
+    }
+    assert.deepEqual(
+      { excusedKinds: kinds.length, excusedFacts },
+      { excusedKinds: MOST.excusedKinds, excusedFacts: MOST.excusedFacts },
+      'fix a new difference instead of excusing it; after a fix, lower the numbers in MOST',
+    );
   });
 });
