@@ -2,6 +2,9 @@
  * The process seam: programs of this machine (`ip`, `iptables-restore`) are run through an injected {@link Command}.
  */
 import { spawn } from 'node:child_process';
+import { systemClock, type Cancel } from '../../base/clock.js';
+import { watchProgress } from '../../base/progress.js';
+import { diskProgress } from './disk-progress.js';
 
 export interface CommandResult {
   /** Exit code; -1 when a signal ended it. */
@@ -17,6 +20,11 @@ export interface CommandOptions {
   readonly omitLines?: readonly string[];
   /** The program is killed after this many milliseconds; 30,000 by default. */
   readonly timeoutMs?: number;
+  /**
+   * A path on the disk for which the program waits. `timeoutMs` then counts only while that disk makes no progress, so
+   * a slow disk does not pass for a hung one.
+   */
+  readonly disk?: string;
   /** The program gets SIGTERM when this aborts. */
   readonly signal?: AbortSignal;
 }
@@ -24,6 +32,12 @@ export interface CommandOptions {
 export interface Command {
   /** Runs a program without a shell. Resolves for every exit code; rejects when it cannot be started (`ENOENT`). */
   run(program: string, args: readonly string[], options?: CommandOptions): Promise<CommandResult>;
+}
+
+/** Calls `onLate` when a program has used up the time that its options allow. */
+export function limitProgram({ timeoutMs = 30_000, disk }: CommandOptions, onLate: () => void): Cancel {
+  if (disk === undefined) return systemClock.timer(timeoutMs, onLate);
+  return watchProgress(systemClock, { stallMs: timeoutMs, gauge: diskProgress(disk) }, onLate).end;
 }
 
 /** A program ended with a code other than 0. */
@@ -67,8 +81,11 @@ export function withoutLines(text: string, prefixes: readonly string[] | undefin
 export const systemCommand: Command = {
   run(program, args, options = {}) {
     return new Promise((resolve, reject) => {
-      const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'pipe'], timeout: options.timeoutMs ?? 30_000 });
+      const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'pipe'] });
       const end = () => child.kill('SIGTERM');
+      // As with the timeout of `spawn`, 0 means no limit.
+      const cancel = options.timeoutMs === 0 ? () => undefined : limitProgram(options, end);
+      child.once('exit', cancel).once('error', cancel);
       options.signal?.addEventListener('abort', end);
       child.on('exit', () => options.signal?.removeEventListener('abort', end));
       const out: Buffer[] = [];

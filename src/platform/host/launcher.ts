@@ -14,12 +14,16 @@ import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
-import { systemClock } from '../../base/clock.js';
-import { systemCommand, withoutLines, type Command, type CommandOptions, type CommandResult } from './command.js';
+import {
+  limitProgram,
+  systemCommand,
+  withoutLines,
+  type Command,
+  type CommandOptions,
+  type CommandResult,
+} from './command.js';
 import { nativeScript } from './native.js';
 import { ShellWordError, shellWords } from './shell-words.js';
-
-const TIMEOUT_MS = 30_000;
 
 interface Waiting {
   pid: number;
@@ -67,8 +71,9 @@ class Launcher implements Command {
     shell: ChildProcessByStdio<Writable, Readable, null>,
     id: string,
     script: string,
-    { timeoutMs = TIMEOUT_MS, signal }: CommandOptions,
+    options: CommandOptions,
   ): Promise<{ readonly answer: string; readonly hasOutput: boolean }> {
+    const { signal } = options;
     return new Promise((resolve) => {
       const endWith = (name: NodeJS.Signals) => () => {
         const waiting = this.waiting.get(id);
@@ -77,7 +82,7 @@ class Launcher implements Command {
         if (waiting.pid > 0) killQuietly(waiting.pid, name);
       };
       const [stop, terminate] = [endWith('SIGKILL'), endWith('SIGTERM')];
-      const cancel = systemClock.timer(timeoutMs, stop);
+      const cancel = limitProgram(options, stop);
       signal?.addEventListener('abort', terminate, { once: true });
       this.waiting.set(id, {
         pid: 0,
