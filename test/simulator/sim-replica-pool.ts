@@ -1,6 +1,6 @@
 /** The simulated disks of several volumes as one pool, which can hang or be unreadable. */
 import type { ReplicaDisk, SnapshotStore } from '../../src/node/volumes/replicated/replica-disk.js';
-import type { SimSnapshotDisk } from './sim-snapshot-disk.js';
+import { FREE_BYTES, type SimSnapshotDisk } from './sim-snapshot-disk.js';
 
 export interface SimPoolDeps {
   /** Throws if the pool cannot be read. */
@@ -11,6 +11,8 @@ export interface SimPoolDeps {
 export function simReplicaPool({ diskOf, isReadOnly }: SimPoolDeps): ReplicaDisk & SnapshotStore {
   const pool: ReplicaDisk & SnapshotStore = {
     snapshots: () => Promise.resolve(pool),
+    pins: async (volume) => diskOf(volume).pins(),
+    freeBytes: () => Promise.resolve(FREE_BYTES),
     isReadOnly: () => Promise.resolve(isReadOnly()),
     probe: async (writes) => diskOf().probe(writes),
     list: async (volume) => diskOf(volume).list(),
@@ -24,7 +26,8 @@ export function simReplicaPool({ diskOf, isReadOnly }: SimPoolDeps): ReplicaDisk
     hasChanged: async (volume, since) => diskOf(volume).hasChanged(volume, since),
     send: async (volume, number, base) => diskOf(volume).send(volume, number, base),
     receive: async (...args) => diskOf(args[0]).receive(...args),
-    prune: async (volume, keep) => diskOf(volume).prune(volume, keep),
+    shed: (volume, keep) => diskOf(volume).prune(volume, keep, 1),
+    prune: async (...args) => diskOf(args[0]).prune(...args),
     stage: async ({ volume, number }, stream) => diskOf(volume).stage(number, stream),
     take: (volume, number) => pool.takeTogether([{ volume, number }]),
     takeTogether: (set) => atOnce(() => set.map(({ volume, number }) => diskOf(volume).taking(number))),

@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import { PoolError } from '../../src/node/volumes/pool/volume-pool.js';
 import type { Lineage } from '../../src/node/volumes/replicated/lineage.js';
 import type { Receipt } from '../../src/node/volumes/replicated/receipts.js';
-import type { ReplicaDisk, SnapshotStore } from '../../src/node/volumes/replicated/replica-disk.js';
+import type { Pin, ReplicaDisk, SnapshotStore } from '../../src/node/volumes/replicated/replica-disk.js';
 import { compareNumbers, numberText, type SnapshotNumber } from '../../src/node/volumes/replicated/snapshot-number.js';
 
 /** The files of a volume, as the last of the writes that made them. */
@@ -81,6 +81,9 @@ export interface SimSnapshotDiskDeps {
 
 /** As many as the real pool keeps. */
 const KEPT = 2;
+/** What each write overwrites, and the room that a pool has left. */
+const WRITE_BYTES = 2 ** 20;
+export const FREE_BYTES = 40 * WRITE_BYTES;
 
 export class SimSnapshotDisk {
   private staged: (SimStream & { readonly number: SnapshotNumber; readonly isRotten: boolean }) | undefined;
@@ -144,6 +147,13 @@ export class SimSnapshotDisk {
     return Promise.resolve(!snapshot?.isOwn || snapshot.content !== volume);
   }
 
+  pins(): Promise<Pin[]> {
+    const { snapshots, volume } = this.deps.image;
+    if (!volume) return Promise.resolve([]);
+    const bytesOf = ({ depth }: Content) => Math.max(0, volume.depth - depth) * WRITE_BYTES;
+    return Promise.resolve([...snapshots.values()].map(({ number, content }) => ({ number, bytes: bytesOf(content) })));
+  }
+
   isAllIn(snapshot: SnapshotNumber): Promise<boolean> {
     const { snapshots, volume } = this.deps.image;
     return Promise.resolve(volume !== undefined && snapshots.get(numberText(snapshot))?.content === volume);
@@ -186,8 +196,8 @@ export class SimSnapshotDisk {
     };
   }
 
-  async prune(_volume: string, keep: readonly SnapshotNumber[] = []): Promise<void> {
-    const older = (await this.list()).sort((a, b) => compareNumbers(b, a)).slice(KEPT);
+  async prune(_volume: string, keep: readonly SnapshotNumber[] = [], newest = KEPT): Promise<void> {
+    const older = (await this.list()).sort((a, b) => compareNumbers(b, a)).slice(newest);
     const due = older.filter((number) => !keep.some((one) => compareNumbers(one, number) === 0));
     if (due.length > 0) await this.change(() => due.forEach((number) => this.drop(number, false)));
   }

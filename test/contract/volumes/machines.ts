@@ -338,8 +338,8 @@ export class Machine {
     return rm(join(this.root, 'pods'), { recursive: true, force: true });
   }
 
-  async write(rows: string, volume = 'data'): Promise<void> {
-    if (!existsSync(join(this.mount, 'volumes', volume))) await this.agent.pool.create(volume, 10 * MIB);
+  async write(rows: string, volume = 'data', sizeBytes = 10 * MIB): Promise<void> {
+    if (!existsSync(join(this.mount, 'volumes', volume))) await this.agent.pool.create(volume, sizeBytes);
     await writeFile(join(this.mount, 'volumes', volume, 'rows'), rows);
   }
 

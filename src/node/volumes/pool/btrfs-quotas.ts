@@ -2,7 +2,7 @@
  * Quotas of the btrfs that holds the volumes. They belong to the whole file system, and limits are not enforced while
  * the kernel has marked them inconsistent: see btrfs-quota(8) and btrfs-qgroup(8).
  */
-import { stat, writeFile } from 'node:fs/promises';
+import { readFile, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fallBackOn, unlessMissing } from '../../../base/expected-errors.js';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
@@ -20,6 +20,10 @@ const MAX_CLEARED = 200;
 
 /** Whether `btrfs qgroup show` has warned that limits are not enforced. */
 export const needsRescan = (stderr: string): boolean => /qgroup data inconsistent/i.test(stderr);
+
+/** Whether the counts of the btrfs with this directory in sysfs are up to date. Kernels before 6.1 do not tell. */
+export const areQuotasConsistent = async (sysfs: string): Promise<boolean> =>
+  (await readFile(`${sysfs}/qgroups/inconsistent`, 'latin1').catch(unlessMissing))?.trim() !== '1';
 
 /** Returns whether they were off. */
 export async function enableQuotas(command: Command, volumes: string): Promise<boolean> {

@@ -77,6 +77,11 @@ export class CopyHomes {
     return planCopies(wanted, nodes.list(), clock.nowMs());
   }
 
+  /** The other machines that are listed with a copy. */
+  othersOf({ object }: Pick<Original, 'object'>): string[] {
+    return nodesOfVolume(object).filter((home) => home !== this.node);
+  }
+
   /** A member keeps a copy that the rest of its group lacks until the common ones have arrived. */
   planOf({ object }: Original, plan: CopyPlan): CopyPlan {
     const own = plan.partial.filter((home) => nodesOfVolume(object).includes(home));
@@ -85,7 +90,7 @@ export class CopyHomes {
 
   /** A worker may fetch the volume while it is listed, so it is removed even if no machine can take its place. */
   async dropWorkers({ volume, object }: Original, isHere: (volume: string) => Promise<boolean>): Promise<void> {
-    const others = nodesOfVolume(object).filter((home) => home !== this.node);
+    const others = this.othersOf({ object });
     const kept = others.filter((home) => takesVolumeCopies(this.deps.nodes.get('', home)));
     if (kept.length === others.length || !(await isHere(volume))) return;
     const behind = annotationOf(object, BEHIND)?.split(',') ?? [];

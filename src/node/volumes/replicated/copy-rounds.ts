@@ -16,6 +16,7 @@ import type { Member } from './groups.js';
 import type { LastCopy } from './lag.js';
 import type { SnapshotStore } from './replica-disk.js';
 import { newestOf, oldestOf, type SnapshotNumber } from './snapshot-number.js';
+import type { Staleness } from './stale-snapshots.js';
 import type { WriteLeases } from './write-leases.js';
 
 export interface CopyRoundsDeps {
@@ -46,6 +47,8 @@ export interface Progress extends Original {
   /** By node, the instant that its copy has, by the wall clock. */
   readonly instants: Map<string, number>;
   quiet: Quiet | undefined;
+  /** Its snapshots hold too much room, which the next round is to free. */
+  stale?: Staleness | undefined;
 }
 
 /** Nothing was written since this snapshot, which these machines have. */
@@ -95,6 +98,40 @@ export class CopyRounds {
   ) {}
 
   async run(round: Round): Promise<void> {
+    const stale = round.members.filter((one) => one.stale !== undefined);
+    const needsSnapshot = stale.some((one) => one.stale === 'newest');
+    for (const one of stale) one.stale = undefined;
+    let isTaken = false;
+    try {
+      await this.copy(round, () => (isTaken = true));
+    } finally {
+      if (stale.length > 0) await this.shed(round, stale, needsSnapshot && !isTaken);
+    }
+  }
+
+  /**
+   * Frees the room of stale snapshots. A new snapshot that replaces them never leaves this machine, so it needs neither
+   * a majority nor a note in the Lease.
+   */
+  private async shed(round: Round, stale: readonly Progress[], needsSnapshot: boolean): Promise<void> {
+    const { homes, leases, sender } = this.deps;
+    const { members, leaving } = round;
+    // A snapshot after the final one would look diverged.
+    if (leaving.length > 0 || !members.every(({ volume }) => leases.holding().has(volume))) return;
+    const { targets } = homes.plan(members);
+    try {
+      for (const part of needsSnapshot ? await this.take(round) : [])
+        await this.prune(part, homes.othersOf(part), targets);
+    } finally {
+      // A full pool may have refused the snapshot.
+      for (const { volume, tracker } of stale) {
+        const bases = targets.flatMap((target) => (tracker.follows(target) && tracker.newestAt(target)) || []);
+        await (await this.deps.snapshots()).shed(volume, [...bases, ...sender.inUse(volume)]);
+      }
+    }
+  }
+
+  private async copy(round: Round, onTaken: () => void): Promise<void> {
     const { clock, homes, isHere, leases, sender } = this.deps;
     const { members, leaving } = round;
     const began = clock.monotonicMs();
@@ -119,6 +156,7 @@ export class CopyRounds {
     const parts = await this.take(round);
     const [first] = parts;
     if (!first) return;
+    onTaken();
     round.beforeRecord();
     // A machine that has lost a Lease sends nothing, and a disk that is rolled back later is known by the snapshot that
     // it lacks.
@@ -228,7 +266,9 @@ export class CopyRounds {
       ...targets.filter((target) => !others.includes(target)).map((target) => tracker.newestAt(target)),
     ];
     const kept = [...bases.filter((base) => base !== undefined), ...this.deps.sender.inUse(volume)];
-    await (await this.deps.snapshots()).prune(volume, kept);
+    const snapshots = await this.deps.snapshots();
+    // Without another machine, the snapshot before the newest is the base of nothing.
+    await snapshots.prune(volume, kept, others.length + targets.length === 0 ? 1 : undefined);
   }
 
   private noteCopy(state: Progress, target: string, takenMs: number): void {

@@ -8,6 +8,7 @@ import { errorText, type Logger } from '../../../base/log.js';
 import type { Command } from '../../../platform/host/command.js';
 import { refusesWrites } from '../../../platform/host/mounts.js';
 import { loadingNameOf } from '../archives/volume-archives.js';
+import { areQuotasConsistent } from '../pool/btrfs-quotas.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { checkVolumeName } from '../pool/volume-pool.js';
 import type { Disposal, Trash } from '../trash/trash.js';
@@ -17,8 +18,14 @@ import type { Snapshots } from './snapshots.js';
 
 export type SnapshotStore = Pick<
   Snapshots,
-  'list' | 'take' | 'takeTogether' | 'hasChanged' | 'send' | 'receive' | 'stage' | 'commit' | 'prune'
+  'list' | 'take' | 'takeTogether' | 'hasChanged' | 'send' | 'receive' | 'stage' | 'commit' | 'prune' | 'shed'
 >;
+
+/** The data of a snapshot that its volume has overwritten or deleted since. */
+export interface Pin {
+  readonly number: SnapshotNumber;
+  readonly bytes: number;
+}
 
 export interface ReplicaDisk {
   snapshots(): Promise<SnapshotStore>;
@@ -27,6 +34,10 @@ export interface ReplicaDisk {
   hasVolume(volume: string): Promise<boolean>;
   /** True only with proof that the snapshot has all that the volume has. */
   isAllIn(volume: string, snapshot: SnapshotNumber): Promise<boolean>;
+  /** An estimate for each snapshot, as of the pool's last commit. Empty if the volume itself is not here. */
+  pins(volume: string): Promise<Pin[]>;
+  /** Includes what the pool can grow by. Creates no pool. */
+  freeBytes(): Promise<number>;
   /** Whether the whole pool refuses writes. */
   isReadOnly(): Promise<boolean>;
   /** Throws if the pool cannot be read. With `writes`, it waits until all pending writes have succeeded or failed. */
@@ -52,6 +63,9 @@ export interface PoolReplicaDiskDeps {
 
 /** A write that hangs cannot be killed, so another would only queue behind it. */
 const PROBE_MS = 24 * 3_600_000;
+
+/** While btrfs does not count, this share of a volume that has changed is taken to be overwritten. */
+const ASSUMED_SHARE = 1 / 8;
 
 export class PoolReplicaDisk implements ReplicaDisk {
   constructor(private readonly deps: PoolReplicaDiskDeps) {}
@@ -79,6 +93,30 @@ export class PoolReplicaDisk implements ReplicaDisk {
       log.warn('failed to compare a volume with its snapshot', { volume, error: errorText(error) });
       return false;
     }
+  }
+
+  async pins(volume: string): Promise<Pin[]> {
+    const { pool } = this.deps;
+    const numbers = await this.list(volume);
+    const path = numbers.length > 0 ? await pool.find(volume) : undefined;
+    if (path === undefined) return [];
+    const live = await pool.extents.quotas(path);
+    const sharedBytes = live.own.referenced - live.own.exclusive;
+    const isCounted = await areQuotasConsistent(live.sysfs);
+    const pins: Pin[] = [];
+    for (const number of numbers) {
+      const { own, generation } = await pool.extents.quotas(await (await this.snapshots()).pathOf(volume, number));
+      // What two snapshots have in common is exclusive to neither.
+      const counted = Math.max(own.exclusive, own.referenced - sharedBytes);
+      const assumed = live.generation > generation ? own.referenced * ASSUMED_SHARE : 0;
+      pins.push({ number, bytes: isCounted ? counted : Math.max(counted, assumed) });
+    }
+    return pins;
+  }
+
+  async freeBytes(): Promise<number> {
+    const { pool } = this.deps;
+    return (await pool.hasBtrfs()) ? (await pool.space()).freeBytes : Infinity;
   }
 
   isReadOnly(): Promise<boolean> {

@@ -22,13 +22,14 @@ import { siblingsOf, takenSibling } from './groups.js';
 import { mostBehindMs } from './lag.js';
 import { beyond, isOpen, lastHolderOf } from './lease-plan.js';
 import type { SnapshotNumber } from './snapshot-number.js';
+import { StaleSnapshots, type StaleSnapshotsDeps, type Suspect } from './stale-snapshots.js';
 import type { WriteLeases } from './write-leases.js';
 import { joined } from '../../../api/storage/claim-groups.js';
 
 type PartsDeps = CopySenderDeps & CopyHomesDeps & CopyRoundsDeps & FinalCopiesDeps & DepartureDeps;
 type Uses = readonly (readonly string[])[];
 
-export interface ReplicatorDeps extends PartsDeps {
+export interface ReplicatorDeps extends PartsDeps, StaleSnapshotsDeps {
   readonly metrics: Metrics;
   readonly leases: PartsDeps['leases'] &
     Pick<WriteLeases, 'grants' | 'merge' | 'setMinSnapshot' | 'note' | 'leaseOf' | 'lacks'>;
@@ -55,6 +56,8 @@ interface Held extends Progress {
 /** A first copy that takes longer is missed. */
 const FIRST_COPY_MS = 10_000;
 const TICK_MS = 500;
+/** Rounds at this interval replace their snapshots as soon as a measurement could. */
+const SHORT_INTERVAL_MS = 10_000;
 /** A volume that could not be compared for this long beyond its interval no longer counts as idle. */
 const IDLE_MARGIN_MS = 5_000;
 
@@ -70,6 +73,7 @@ export class Replicator implements Service {
   private readonly homes: CopyHomes;
   private readonly finals: FinalCopies;
   private readonly rounds: CopyRounds;
+  private readonly stale: StaleSnapshots;
   private readonly lag;
 
   constructor(
@@ -80,6 +84,7 @@ export class Replicator implements Service {
     this.homes = new CopyHomes(deps, node);
     this.finals = new FinalCopies(deps, this.homes, this.sender);
     this.rounds = new CopyRounds({ ...deps, homes: this.homes, sender: this.sender, finals: this.finals }, node);
+    this.stale = new StaleSnapshots(deps);
     const labels = ['namespace', 'persistentvolumeclaim'];
     this.lag = deps.metrics.gauge(
       'skein_volume_copy_lag_seconds',
@@ -155,6 +160,7 @@ export class Replicator implements Service {
     try {
       this.finals.deliverAll();
       this.refresh();
+      void this.stale.look(() => this.suspects());
       // Before nodes are known, every machine with a copy would seem to have left the cluster.
       if (this.held.size === 0 || !this.deps.nodes.get('', this.node)) return;
       // Finding the users reads a file for each volume.
@@ -170,6 +176,35 @@ export class Replicator implements Service {
     } finally {
       this.ticking = false;
     }
+  }
+
+  /** The volumes whose snapshots no round is about to replace. */
+  private suspects(): Suspect[] {
+    const { clock, leases, snapshots, volumes } = this.deps;
+    const suspect = (volume: string, object: Stored<PersistentVolume>, onStale: Suspect['onStale']) => ({
+      volume,
+      hasCopies: this.homes.othersOf({ object }).length > 0,
+      inUse: this.sender.inUse(volume),
+      onStale,
+    });
+    const held = [...this.held.values()]
+      .filter((one) => !this.isCopiedOften(one))
+      .map((one) =>
+        suspect(one.volume, one.object, (stale) => void Object.assign(one, { stale, nextMs: clock.monotonicMs() })),
+      );
+    const returned = [...leases.returned()].flatMap(([volume, final]) => {
+      const object = volumes.get('', volume);
+      const shed = async () => (await snapshots()).shed(volume, [final, ...this.sender.inUse(volume)]);
+      return object && !this.held.has(volume) ? suspect(volume, object, shed) : [];
+    });
+    return [...held, ...returned];
+  }
+
+  private isCopiedOften(state: Held): boolean {
+    const others = this.homes.othersOf(state);
+    const sinceMs = this.deps.clock.nowMs() - 2 * SHORT_INTERVAL_MS;
+    const isRecent = (node: string) => (state.instants.get(node) ?? -Infinity) > sinceMs;
+    return others.length > 0 && settingsOf(state.object).syncMs <= SHORT_INTERVAL_MS && others.every(isRecent);
   }
 
   private isBetweenRounds({ nextMs, object }: Held): boolean {

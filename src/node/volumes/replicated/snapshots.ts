@@ -263,14 +263,20 @@ export class Snapshots {
   }
 
   /** Removes all but the newest of a volume, and remains of transfers. `keep`: also those that others still need. */
-  async prune(volume: string, keep: readonly SnapshotNumber[] = []): Promise<void> {
+  async prune(volume: string, keep: readonly SnapshotNumber[] = [], newest = KEPT): Promise<void> {
     const found = (await this.find(volume)).sort((a, b) => compareNumbers(b.number, a.number));
     const staged = this.staged.get(volume);
     if (staged && found.some(({ number }) => compareNumbers(number, staged) >= 0)) this.staged.delete(volume);
-    for (const { number, path } of found.slice(KEPT)) {
+    for (const { number, path } of found.slice(newest)) {
       if (!keep.some((one) => compareNumbers(one, number) === 0)) await this.delete(path);
     }
     await this.sweep(volume);
+  }
+
+  /** Like {@link prune}, but only the very newest stays, and the room comes back without delay. */
+  async shed(volume: string, keep: readonly SnapshotNumber[]): Promise<void> {
+    await this.prune(volume, keep, 1);
+    await this.subvolumes.wakeCleaner();
   }
 
   /** Nothing happens if there is none. */

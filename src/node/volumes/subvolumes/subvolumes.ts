@@ -33,7 +33,7 @@ export class Subvolumes {
   /** @param root is where the btrfs is mounted. */
   constructor(
     private readonly command: Command,
-    root: string,
+    private readonly root: string,
     room: PoolSpace = fixedSpace(root),
   ) {
     this.receiver = new Receiver((...args) => this.btrfs(...args), root, room);
@@ -144,6 +144,11 @@ export class Subvolumes {
   async erase(path: string): Promise<void> {
     await this.btrfs('subvolume', 'delete', path);
     if (++this.deleted % SWEEP_EVERY === 0) await clearStaleGroups(this.command, dirname(path));
+  }
+
+  /** The kernel otherwise frees the data of erased snapshots only with its next periodic commit, after up to 30 s. */
+  async wakeCleaner(): Promise<void> {
+    await this.btrfs('filesystem', 'sync', this.root);
   }
 
   private async show(subvolume: string): Promise<ReadonlyMap<string, string>> {
