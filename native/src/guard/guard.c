@@ -78,6 +78,8 @@ struct task {
   long worker, result;
   enum work finished;
   int is_ready, is_killing, is_over;
+  /* Its job could not start. It makes a step when the job in its way has ended. */
+  int is_queued;
   /* The parts of `job.text`. */
   long number;
   int has_subvolume, has_pairs;
@@ -180,11 +182,10 @@ static void close_inherited(void) {
   for (int i = 0; i < 3; i++) close_file(locks[i] ? locks[i] : -1), locks[i] = 0;
 }
 
-/* A subject has one job at a time. If this one cannot start, the task soon makes another step. */
+/* A subject has one job at a time. A step can search all processes, so a task does not poll for a job that may hang. */
 static void start_job(struct task *task, enum work work) {
   if (task->worker) return;
-  step_in(task, 20);
-  if (has_worker(task->job.name)) return;
+  if ((task->is_queued = has_worker(task->job.name))) return;
   task->job.work = work;
   long child = fork_process();
   if (child == 0) {
@@ -195,7 +196,9 @@ static void start_job(struct task *task, enum work work) {
     leave(run_job(&task->job));
   }
   if (child < 0) {
-    if (spare <= 0 || is_spare_busy) return;
+    if ((task->is_queued = is_spare_busy)) return;
+    step_in(task, 100);
+    if (spare <= 0) return;
     spare_job->work = work;
     put(spare_job->name, task->job.name), put(spare_job->text, task->job.text);
     if (call(SYS_write, spare_socket, (long)"!", 1) != 1) return;
@@ -340,10 +343,16 @@ static void step(struct task *task) {
   task->finished = NO_WORK;
 }
 
+static void wake_queued(const char *name, int is_spare_free) {
+  for (struct task *task = tasks; task; task = task->next)
+    if (task->is_queued && (is_spare_free || same(task->job.name, name))) task->is_queued = 0, step_in(task, 0);
+}
+
 static void end_job(long worker, long result) {
   for (struct task *task = tasks; task; task = task->next) {
     if (task->worker != worker) continue;
     task->worker = 0, task->finished = task->job.work, task->result = result;
+    wake_queued(task->job.name, worker == BY_SPARE);
     return step(task);
   }
 }

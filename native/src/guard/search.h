@@ -4,10 +4,11 @@
  * A pattern matches a volume's lines in mountinfo(5). "cgroup PATTERN" stands for the processes whose cgroup matches instead.
  *
  * Drivers and containers that see the whole host also see the node's own mounts (CSI targets and subPath pins), which does not make them
- * users. Nor is a process in the host's root a user if it sees the volume only where the host does: somebody may have mounted the volume
- * by hand, and then that would be every process.
+ * users. Those come with a directory of the host, so a mount that lies directly on a container's root is none of them, whatever its path.
+ * Nor is a process in the host's root a user if it sees the volume only where the host does: somebody may have mounted the volume by hand,
+ * and then that would be every process.
  */
-#define NODE_MOUNTS "kubernetes.io[~/]csi\\|/pods/[^/ ]*/volume-subpaths/"
+#define NODE_MOUNTS "/volumes/kubernetes\\.io~csi/\\|/kubernetes\\.io/csi/[^/]*/[^/]*/globalmount\\|/pods/[^/]*/volume-subpaths/"
 #define HANDLE 640
 #define HOST_MARKS 4096
 
@@ -23,13 +24,15 @@ static int host_count;
 static int is_incomplete;
 
 struct mount {
+  long id, parent;
   char *device, *root, *point, *options;
 };
 
 /* Destroys the line. */
 static struct mount mount_in(char *line) {
   struct mount mount;
-  cut(&line, ' '), cut(&line, ' ');
+  mount.id = number_in(cut(&line, ' '));
+  mount.parent = number_in(cut(&line, ' '));
   mount.device = cut(&line, ' '), mount.root = cut(&line, ' '), mount.point = cut(&line, ' '), mount.options = cut(&line, ' ');
   return mount;
 }
@@ -79,17 +82,29 @@ static long checked(long result) {
 
 enum sight { UNKNOWN, NOT_A_USER, USER, USER_IN_HOST_ROOT };
 
+/* Reads the file once more, because a mount can be listed before its parent. */
+static int has_volume_on(long file, long parent, const char *pattern) {
+  begin_lines(&lines, file);
+  for (char *line; (line = next_line(&lines));)
+    if (matches(pattern, line) && mount_in(line).parent == parent) return 1;
+  return 0;
+}
+
 static enum sight sight_of(const char *pid, const char *pattern) {
   long file = checked(open_at(proc, of_process(pid, "/mountinfo"), O_RDONLY));
   if (file < 0) return UNKNOWN;
-  int is_in_host_root = 0, sees = 0, sees_elsewhere = 0;
+  int is_in_host_root = 0, sees = 0, sees_elsewhere = 0, sees_node_mount = 0;
+  long root = -1;
   begin_lines(&lines, file);
   for (char *line; (line = next_line(&lines));) {
-    int is_volume = matches(pattern, line) && !matches(NODE_MOUNTS, line);
+    int is_volume = matches(pattern, line);
     struct mount mount = mount_in(line);
     if (same(mount.point, "/") && host_has(root_mark(&mount))) is_in_host_root = 1;
-    if (is_volume) sees = 1, sees_elsewhere |= !host_has(point_mark(&mount));
+    if (same(mount.point, "/")) root = mount.id;
+    if (is_volume && matches(NODE_MOUNTS, mount.point)) sees_node_mount = 1;
+    else if (is_volume) sees = 1, sees_elsewhere |= !host_has(point_mark(&mount));
   }
+  if (sees_node_mount && !sees && !is_in_host_root && !lines.error) sees = has_volume_on(file, root, pattern);
   close_file(file);
   if (checked(lines.error) < 0 || lines.offset == 0) return UNKNOWN;
   return !is_in_host_root ? (sees ? USER : NOT_A_USER) : sees_elsewhere ? USER_IN_HOST_ROOT : NOT_A_USER;

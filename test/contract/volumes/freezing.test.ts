@@ -227,6 +227,65 @@ const VOLUMES = ['data', 'wal'];
     subvolumeOf = none;
   });
 
+  it('is searched for about once a second while the sealing of its volume hangs', async () => {
+    await writer(HIERARCHIES[0]);
+    await guard.hold('data', 60_000);
+    const hung = spawn('flock', ['--no-fork', guardFile('data.lock'), 'sh', '-c', 'echo; exec sleep 600']);
+    try {
+      await once(hung.stdout, 'data');
+      const main = guards().find((one) =>
+        readFileSync(`/proc/${one}/status`, 'utf8').includes(`PPid:\t${process.pid}\n`),
+      );
+      const wakeUps = () =>
+        Number(/^voluntary_ctxt_switches:\s+(\d+)/m.exec(readFileSync(`/proc/${main}/status`, 'utf8'))?.[1]);
+      await guard.hold('data', 0);
+      await eventually('the fence', WAIT_MS, () => existsSync(guardFile('data.lapsed')));
+      const before = wakeUps();
+      // It gives up after 3 s, in which a guard that polls wakes up over a hundred times.
+      await guard.pause('data');
+      assert.ok(wakeUps() - before < 40, `${wakeUps() - before} wake-ups`);
+    } finally {
+      hung.kill('SIGKILL');
+    }
+    await guard.hold('data', 60_000);
+    await writesAgain();
+  });
+
+  describe('in a root of its own', () => {
+    /** `mounts` runs in the new root, before the process changes to it. */
+    async function isTakenForUser(mounts: string): Promise<boolean> {
+      const script = `mount -t tmpfs tmpfs inner-wal; cd inner-wal
+        for one in bin lib lib64 usr; do [ ! -d /$one ] || { mkdir $one; mount --bind /$one $one; }; done
+        ${mounts}; exec chroot . sh -c 'echo; exec sleep 600'`;
+      const child = spawn('unshare', ['--mount', 'sh', '-ec', script], { cwd: directory });
+      cleanUps.push(() => child.kill('SIGKILL'));
+      await once(child.stdout, 'data');
+      return guard.whileFrozen(['data'], () => Promise.resolve(isFrozen(child.pid)), 60_000);
+    }
+    const bind = (source: string, point: string) => `mkdir -p ${source} ${point}; mount --rbind ${source} ${point}`;
+    const NODE_MOUNTS = [
+      'pods/1/volumes/kubernetes.io~csi/data/mount',
+      'plugins/kubernetes.io/csi/driver/0a/globalmount',
+      'pods/1/volume-subpaths/data/main/0',
+    ];
+
+    for (const point of ['srv/kubernetes.io/csi', ...NODE_MOUNTS]) {
+      it(`is frozen if it mounts the volume at /${point}`, async () => {
+        assert.equal(await isTakenForUser(bind('../data', point)), true);
+      });
+    }
+
+    it('is frozen if such a name is in its subPath, or below another of its volumes', async () => {
+      assert.equal(await isTakenForUser(bind(`../data/${NODE_MOUNTS[0]}`, 'srv')), true);
+      assert.equal(await isTakenForUser(`${bind('../wal', 'srv')}; ${bind('../data', 'srv/kubernetes.io/csi')}`), true);
+    });
+
+    it("is left alone if it only sees the node's own mounts, as a driver does", async () => {
+      const kubelet = NODE_MOUNTS.map((point) => bind('../data', `../wal/${point}`)).join('; ');
+      assert.equal(await isTakenForUser(`${kubelet}; ${bind('../wal', 'var/lib/kubelet')}`), false);
+    });
+  });
+
   it('has a guard that is locked in memory, and that survives being killed', async () => {
     const { pid } = await writer(HIERARCHIES[0]);
     await guard.hold('data', 3_000);
