@@ -5,7 +5,7 @@ import { isReady } from '../readiness.js';
 import { fitsNode, isSharedOverNfs, SKEIN_DRIVER, soundHomesOf } from '../storage/claims.js';
 import type { Node, PersistentVolume, Pod, PodTemplateSpec } from '../types/core-v1.js';
 import { mountsNfs } from '../workers/nodes.js';
-import { mayRunOn, selectable } from './node-rules.js';
+import { mayEverRunOn, selectable } from './node-rules.js';
 
 export interface Surroundings {
   /** May include the pod's own node. */
@@ -20,7 +20,7 @@ export interface Surroundings {
  * | reason | |
  * |---|---|
  * | `NoController` | nothing would replace the pod on another node |
- * | `NoNode` | no other ready, uncordoned node may run it |
+ * | `NoNode` | no other ready, uncordoned node may run it and is large enough |
  * | `NoData` | some may, but none of them has all of its volumes |
  */
 export type Mobility =
@@ -33,7 +33,7 @@ export function isReplaceable(pod: Pod): boolean {
 }
 
 /** Whether a pod that moves to the node finds the volume's current data there. */
-function followsTo(volume: PersistentVolume, node: Node): boolean {
+export function followsTo(volume: PersistentVolume, node: Node): boolean {
   const { name, labels } = selectable(node);
   if (volume.spec?.csi?.driver !== SKEIN_DRIVER) {
     // A `hostPath` volume may name no node, and the scheduler then takes any. Its data stays behind all the same.
@@ -48,7 +48,7 @@ function followsTo(volume: PersistentVolume, node: Node): boolean {
 export function canMove(pod: Pod, { nodes, volumes, template }: Surroundings): Mobility {
   if (!isReplaceable(pod)) return { ok: false, reason: 'NoController' };
   if (template?.spec?.nodeName) return { ok: false, reason: 'NoNode' };
-  const mayRun = mayRunOn(pod);
+  const mayRun = mayEverRunOn(pod);
   // A pod can name one claim any number of times.
   const distinct = [...new Set(volumes)];
   let reason: 'NoNode' | 'NoData' = 'NoNode';

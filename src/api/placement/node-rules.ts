@@ -6,6 +6,7 @@ import { missingFeature, neededFeatures } from '../skein/node-features.js';
 import { suitsOperatingSystem } from '../skein/node-kinds.js';
 import { compileNodeTerm, type NodePredicate, type SelectableNode } from '../selectors/node.js';
 import type { Node, Pod, PodSpec } from '../types/core-v1.js';
+import { lackingOn, needsOf } from './node-size.js';
 import { MAX_RULES_SIZE, rulesSize } from './rules-size.js';
 import { toleratesCordon, untoleratedTaint } from './taints.js';
 
@@ -36,4 +37,11 @@ export function mayRunOn(pod: Pod): (node: Node) => boolean {
     (selects?.(selectable(node)) ?? true) &&
     suitsOperatingSystem(spec, node.metadata.labels ?? {}) &&
     !missingFeature(features, node.status);
+}
+
+/** Like {@link mayRunOn}, but the node must also be large enough for the pod's requests. */
+export function mayEverRunOn(pod: Pod): (node: Node) => boolean {
+  const mayRun = mayRunOn(pod);
+  const needs = needsOf(pod);
+  return (node) => mayRun(node) && lackingOn(node, needs).length === 0;
 }

@@ -263,7 +263,8 @@ function diagnoseBoundClaim({ conditions = [] }: NonNullable<PersistentVolumeCla
     stuck && {
       summary: 'cannot fail over',
       cause: stuck.message ?? POD_CANNOT_FOLLOW,
-      remedy: "Let a second node match the pod's node selector, affinity and tolerations.",
+      remedy:
+        "Let a second node match the pod's node selector, affinity, tolerations and requests, and replicate all its claims.",
       sinceMs: timeOf(stuck.lastTransitionTime),
       severity: 'warning',
     }

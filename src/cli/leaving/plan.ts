@@ -1,6 +1,6 @@
 /** What the removal of a node does to volume data: which volumes must move first, and what would be lost. Pure. */
 import type { Stored } from '../../api/object.js';
-import { mayRunOn } from '../../api/placement/node-rules.js';
+import { mayEverRunOn } from '../../api/placement/node-rules.js';
 import { isReady } from '../../api/readiness.js';
 import { annotationOf, claimNamesOf, COPIES, nodesOfVolume, SKEIN_DRIVER } from '../../api/storage/claims.js';
 import { copyStateOf, ownerLeaseOf } from '../../api/storage/current-copies.js';
@@ -91,7 +91,7 @@ function strandedPods(pods: readonly Pod[], moving: readonly PersistentVolume[],
   const claims = new Set(moving.map(({ spec }) => `${spec?.claimRef?.namespace}/${spec?.claimRef?.name}`));
   return pods
     .filter((pod) => claimNamesOf(pod).some((claim) => claims.has(`${pod.metadata.namespace}/${claim}`)))
-    .filter((pod) => !others.filter(takesVolumeCopies).some(mayRunOn(pod)))
+    .filter((pod) => !others.filter(takesVolumeCopies).some(mayEverRunOn(pod)))
     .map(({ metadata }) => `pod ${metadata.namespace}/${metadata.name} may run on no node that can take its volumes`);
 }
 

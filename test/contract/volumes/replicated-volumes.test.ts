@@ -182,6 +182,31 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.deepEqual(recentFailovers(claims(), site.clock.nowMs() + 8 * 86_400_000), []);
   });
 
+  it('says that its copy is on too small a machine, and moves it to a larger one that joins', async () => {
+    site.client.seed(PERSISTENTVOLUMECLAIMS, { metadata: { namespace: 'ns', name: 'claim' } });
+    const claim = () => site.client.all(PERSISTENTVOLUMECLAIMS)[0];
+    const claimRef = { namespace: 'ns', uid: claim()?.metadata.uid };
+    await site.client.patch(PERSISTENTVOLUMES, '', 'data', 'merge', { spec: { claimRef } });
+    const setMemory = (name: string, memory: string) => {
+      const status = { allocatable: { memory }, conditions: [{ type: 'Ready', status: 'True' }] };
+      return site.client.updateStatus(NODES, { metadata: { name }, status });
+    };
+    await setMemory('b', '1Gi');
+    const containers = [{ name: 'db', resources: { requests: { memory: '2Gi' } } }];
+    const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'claim' } }];
+    site.client.seed(PODS, {
+      metadata: { namespace: 'ns', name: 'pod' },
+      spec: { nodeName: 'a', containers, volumes },
+    });
+    await inUse();
+    const copied = () => claim()?.status?.conditions?.[0];
+    await site.until('the claim says so', () => copied()?.reason === 'PodCannotFollow');
+    assert.match(copied()?.message ?? '', /node b has too little memory/);
+    await (await site.add('c')).start();
+    await setMemory('c', '4Gi');
+    await site.until('the copy has moved', () => notes()[COPIES] === 'a,c' && copied()?.reason === 'CopyFollows');
+  });
+
   it('gives no snapshots, clones or archives of what a former holder has kept', async () => {
     await a.write('old');
     await b.write('new');

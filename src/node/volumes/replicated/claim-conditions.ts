@@ -24,7 +24,7 @@ export interface ClaimConditionsDeps {
   readonly nodes: Lister<Node>;
   readonly volumes: Lister<PersistentVolume>;
   readonly claims: Pick<Lister<PersistentVolumeClaim>, 'get'>;
-  readonly users: Pick<VolumePods, 'suit' | 'arePinnedTo'>;
+  readonly users: Pick<VolumePods, 'obstacle' | 'arePinnedTo'>;
 }
 
 interface Statement {
@@ -60,9 +60,11 @@ export class ClaimConditions {
     const before = this.claimOf(volume)?.status?.conditions?.find(({ type }) => type === COPIED);
     const shown = /at most (\d+) s behind/.exec(before?.message ?? '')?.[1];
     const behind = durationText(shownSeconds(behindMs, shown === undefined ? undefined : Number(shown)));
-    const canFollow = sound.flatMap((home) => nodes.get('', home) ?? []).some((home) => users.suit(volume, home));
+    const obstacles = sound.flatMap((home) => nodes.get('', home) ?? []).map((home) => users.obstacle(volume, home));
+    const canFollow = obstacles.includes(undefined);
+    const why = obstacles.length > 0 ? `: ${obstacles.join('; ')}` : '';
     const cutOff = mayFailOver ? ` (${VOLUME_FENCE_MS / 1000} s more if ${this.node} is cut off)` : '';
-    const message = `written on node ${this.node}, copied to ${sound.join(', ')}, at most ${behind} behind${canFollow ? cutOff : ', but its pod may not run there'}`;
+    const message = `written on node ${this.node}, copied to ${sound.join(', ')}, at most ${behind} behind${canFollow ? cutOff : `, but its pod may not run there${why}`}`;
     const self = nodes.get('', this.node);
     // Whoever names the node expects no failover, only a copy.
     if (canFollow || (self && users.arePinnedTo(volume, self)))

@@ -49,6 +49,8 @@ export interface WantedCopies {
   readonly follows?: (node: string) => boolean;
 }
 
+const architectureOf = ({ metadata }: Node) => metadata.labels?.['kubernetes.io/arch'];
+
 export function planCopies(wanted: WantedCopies, nodes: readonly Stored<Node>[], nowMs: number): CopyPlan {
   const { homes, self, copies, refusals, isUrgent = false, isAllowed = () => true, follows = () => false } = wanted;
   const byName = new Map(nodes.map((node) => [node.metadata.name, node]));
@@ -80,7 +82,11 @@ export function planCopies(wanted: WantedCopies, nodes: readonly Stored<Node>[],
     // A copy in another zone outlives the loss of a site.
     const covered = new Set([self, ...kept, ...chosen].map((name) => ask(zoneOf, name)));
     const flaws = (name: string) =>
-      (suits(name) ? 0 : 4) + (covered.has(ask(zoneOf, name)) ? 2 : 0) + (partial.includes(name) ? 0 : 1);
+      (suits(name) ? 0 : 8) +
+      (covered.has(ask(zoneOf, name)) ? 4 : 0) +
+      // The pod's images may exist for one architecture only.
+      (ask(architectureOf, name) === ask(architectureOf, self) ? 0 : 2) +
+      (partial.includes(name) ? 0 : 1);
     const ranked = among
       .filter((name) => !chosen.includes(name))
       .sort((a, b) => refusals.all.indexOf(a) - refusals.all.indexOf(b) || flaws(a) - flaws(b) || (a < b ? -1 : 1));

@@ -1,10 +1,11 @@
 /** The pods of this node that use a volume: where else they could run, and sending them there. */
 import { isConflict, isNotFound } from '../../../api/errors.js';
 import { controllerOf, type Stored } from '../../../api/object.js';
-import { canMove } from '../../../api/placement/move.js';
+import { canMove, followsTo } from '../../../api/placement/move.js';
 import { mayRunOn } from '../../../api/placement/node-rules.js';
+import { commonNeedsOf, lackingOn } from '../../../api/placement/node-size.js';
 import { PODS } from '../../../api/resource.js';
-import { claimNamesOf, isSharedOverNfs } from '../../../api/storage/claims.js';
+import { annotationOf, claimNamesOf, COPIES, isSharedOverNfs } from '../../../api/storage/claims.js';
 import type { Node, PersistentVolume, Pod } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { Lister } from '../../../client/informer.js';
@@ -43,6 +44,27 @@ export class VolumePods {
 
   /** Whether all of them could run on the node. */
   suit(volume: PersistentVolume, node: Node): boolean {
+    return this.obstacle(volume, node) === undefined;
+  }
+
+  /** Why they could never run on the node, if it had a copy of the volume. */
+  obstacle(volume: PersistentVolume, node: Node): string | undefined {
+    const { name } = node.metadata;
+    if (!this.allow(volume, node)) return `node ${name} does not match its selectors or tolerations`;
+    const pods = this.of(volume);
+    const lacking = lackingOn(node, commonNeedsOf(pods));
+    if (lacking.length > 0) return `node ${name} has too little ${lacking.slice(0, 3).join(', ')} for its requests`;
+    const staying = pods
+      .flatMap((pod) => this.otherVolumesOf(pod))
+      .find((one) => annotationOf(one, COPIES) === undefined && !followsTo(one, node));
+    return staying && `node ${name} cannot get its claim ${staying.spec?.claimRef?.name}`;
+  }
+
+  private otherVolumesOf(pod: Pod): readonly PersistentVolume[] {
+    return claimNamesOf(pod).length > 1 ? this.deps.volumes.list().filter((one) => uses(pod, one)) : [];
+  }
+
+  private allow(volume: PersistentVolume, node: Node): boolean {
     return this.of(volume).every((pod) => {
       const rule = this.rules.get(pod) ?? mayRunOn(pod);
       this.rules.set(pod, rule);
@@ -53,7 +75,7 @@ export class VolumePods {
   /** Whether they ask for this node by name: they would refuse its twin. */
   arePinnedTo(volume: PersistentVolume, node: Node): boolean {
     const labels = { ...node.metadata.labels, 'kubernetes.io/hostname': '' };
-    return !this.suit(volume, { ...node, metadata: { name: '', labels } });
+    return !this.allow(volume, { ...node, metadata: { name: '', labels } });
   }
 
   /** Whether there are some, and each would continue on another node with all its volumes. */

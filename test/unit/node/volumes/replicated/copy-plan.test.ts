@@ -38,6 +38,13 @@ describe('where copies of a volume go', () => {
     assert.deepEqual(targets({ suits: () => false }), ['b']);
   });
 
+  it("is a machine of the writer's architecture where there is one", () => {
+    const on = (name: string, architecture: string) =>
+      stored<Node>({ ...node(name), metadata: { name, labels: { 'kubernetes.io/arch': architecture } } });
+    assert.deepEqual(plan(['a'], [on('a', 'amd64'), on('b', 'arm64'), on('c', 'amd64')]).targets, ['c']);
+    assert.deepEqual(plan(['a'], [on('a', 'amd64'), on('b', 'arm64')]).targets, ['b']);
+  });
+
   it('is another zone where there is one, unless its machine refuses copies', () => {
     const inZone = (name: string, zone: string) =>
       stored<Node>({
