@@ -8,7 +8,15 @@ import { HttpClient, type HttpClientOptions } from '../client/http-client.js';
 import type { CliContext } from './context.js';
 import { runExecPlugin } from './exec-plugin.js';
 import { CliError } from './failure.js';
-import { credentialsOf, readKubeconfig, type Credentials } from './kubeconfig.js';
+import {
+  chosenContext,
+  credentialsOf,
+  readKubeconfig,
+  targetOf,
+  type Credentials,
+  type Kubeconfig,
+} from './kubeconfig.js';
+import { printable } from './printers/printable.js';
 
 export const DEFAULT_DATA_DIR = '/var/lib/skein';
 /** What a founding or joining agent writes into its data directory. */
@@ -25,6 +33,16 @@ export interface Connected {
   readonly client: HttpClient;
   /** The namespace of the context. */
   readonly namespace: string;
+}
+
+/** Commands and subcommands that only read. Any other says which cluster it is about to change. */
+const READING = new Set('get describe logs ls list ps status history diff ui version'.split(' '));
+/** The runs of commands that have yet to say it. */
+const unannounced = new WeakSet<CliContext>();
+
+/** Call this before a command's action. */
+export function beginCommand(name: string, context: CliContext): void {
+  if (!READING.has(name)) unannounced.add(context);
 }
 
 export function addConnectionOptions(command: Command): Command {
@@ -95,10 +113,23 @@ function look(file: string): 'readable' | 'forbidden' | 'absent' {
   }
 }
 
+/** A script that knows only one cluster gets no line, so that its error output stays empty. */
+function announce(config: Kubeconfig, contextName: string, server: string, { stderr }: CliContext): void {
+  const isTerminal = 'isTTY' in stderr && stderr.isTTY === true;
+  const used = new Set([...config.contexts.keys()].map((name) => targetOf(config, name).cluster));
+  if (!isTerminal && used.size < 2) return;
+  const { cluster } = targetOf(config, contextName);
+  const suffix = contextName === cluster ? '' : ` (context ${contextName})`;
+  stderr.write(`${printable(`Cluster: ${cluster} at ${server}${suffix}`)}\n`);
+}
+
 /** Server and identity that the flags mean. */
 export function credentialsFor(flags: ConnectionFlags, context: CliContext): Credentials {
-  const { exec, ...found } = credentialsOf(readKubeconfig(kubeconfigFiles(flags, context)), flags.context);
+  const config = readKubeconfig(kubeconfigFiles(flags, context));
+  const contextName = chosenContext(config, flags.context);
+  const { exec, ...found } = credentialsOf(config, contextName);
   const cluster = { ...found, server: flags.server ?? found.server };
+  if (unannounced.delete(context)) announce(config, contextName, cluster.server, context);
   return exec ? { ...cluster, ...runExecPlugin(exec, cluster, context) } : cluster;
 }
 

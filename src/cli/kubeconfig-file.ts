@@ -1,17 +1,20 @@
 /** Puts contexts into kubeconfig files and takes them out, as kind does: cluster, user and context have one name. */
-import { existsSync } from 'node:fs';
-import { chmod, realpath, rename, writeFile } from 'node:fs/promises';
+import { existsSync, statSync } from 'node:fs';
+import { chmod, lchown, realpath, rename, rm, writeFile } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
-import { parse as parseYaml, stringify } from 'yaml';
+import { stringify } from 'yaml';
 import { makeDirectories } from '../base/directories.js';
+import { isRecord } from '../base/is-record.js';
 import { readTextFile } from '../base/text.js';
+import { parseYaml } from '../base/yaml.js';
 import type { CliContext } from './context.js';
 import { CliError, systemText } from './failure.js';
 
 type Named = { readonly name?: unknown } & Readonly<Record<string, unknown>>;
-type Content = Record<string, unknown>;
+export type Content = Record<string, unknown>;
 /** Lists of a kubeconfig, and what an entry of them is called. */
-const LISTS = { clusters: 'cluster', users: 'user', contexts: 'context' } as const;
+export const LISTS = { clusters: 'cluster', users: 'user', contexts: 'context' } as const;
+const OTHER_KEYS = ['apiVersion', 'current-context', 'preferences', 'extensions'];
 
 export interface ContextCredentials {
   readonly server: string;
@@ -37,7 +40,7 @@ export function credentialsIn(text: string, server: string): ContextCredentials 
   };
 }
 
-const listOf = (content: Content, list: string): readonly Named[] =>
+export const listOf = (content: Content, list: string): readonly Named[] =>
   Array.isArray(content[list]) ? (content[list] as Named[]) : [];
 
 /** Pure; the context becomes the current one. */
@@ -76,22 +79,45 @@ export function kubeconfigPlaces(flag: string | undefined, { env, homeDir }: Cli
 export const kubeconfigToWrite = (places: readonly string[]): string =>
   places.find((file) => existsSync(file)) ?? places.at(-1) ?? '';
 
-/** Replaces a file whole, readable by its owner only. What is no kubeconfig is left alone. */
+const isKubeconfig = (content: unknown): content is Content =>
+  isRecord(content) &&
+  (content['kind'] === undefined
+    ? Object.keys(content).every((key) => key in LISTS || OTHER_KEYS.includes(key))
+    : content['kind'] === 'Config') &&
+  Object.keys(LISTS).every((list) => {
+    const entries = content[list] ?? [];
+    return Array.isArray(entries) && entries.every(isRecord);
+  });
+
+/** Replaces a file whole. It keeps its owner, who alone may read it. What is no kubeconfig is left alone. */
 export async function changeKubeconfig(file: string, change: (content: Content) => Content): Promise<void> {
   try {
     const place = existsSync(file) ? await realpath(file) : file;
-    const content = (existsSync(file) ? parseYaml(readTextFile(place)) : undefined) as unknown;
-    if (content !== undefined && content !== null && (typeof content !== 'object' || Array.isArray(content))) {
-      throw new Error('it is not a kubeconfig');
-    }
+    const content: unknown = (existsSync(file) ? parseYaml(readTextFile(place)) : undefined) ?? {};
+    if (!isKubeconfig(content)) throw new Error('it is not a kubeconfig');
+    const text = stringify(change({ ...content }), { lineWidth: 0 });
     await makeDirectories(dirname(place), 0o700);
-    await writeFile(`${place}.skein`, stringify(change({ ...content }), { lineWidth: 0 }), {
-      mode: 0o600,
-      flush: true,
-    });
-    await chmod(`${place}.skein`, 0o600);
-    await rename(`${place}.skein`, place);
+    await replace(place, text);
   } catch (cause) {
     throw new CliError(`cannot change the kubeconfig ${file}: ${systemText(cause)}`, 1, { cause });
+  }
+}
+
+async function replace(file: string, text: string): Promise<void> {
+  const before = statSync(file, { throwIfNoEntry: false });
+  const draft = `${file}.skein`;
+  try {
+    // Under sudo the directory is another user's, so a link that lies there must not be followed.
+    await rm(draft, { force: true });
+    await writeFile(draft, text, { mode: 0o600, flag: 'wx', flush: true });
+    if (before && process.geteuid?.() === 0) await lchown(draft, before.uid, before.gid);
+    await rename(draft, file);
+  } catch (error) {
+    // The file is mounted into a container, or only the file may be written and not its directory.
+    const { code = '' } = error as NodeJS.ErrnoException;
+    if (existsSync(draft)) await rm(draft);
+    if (!before || !['EBUSY', 'EACCES', 'EROFS'].includes(code)) throw error;
+    await chmod(file, 0o600);
+    await writeFile(file, text, { flush: true });
   }
 }

@@ -1,13 +1,16 @@
 /**
  * kubeconfig files: clusters, users and contexts, with certificates inline or in files beside it. Several files merge
- * as kubectl merges `$KUBECONFIG`: the first to define a name wins.
+ * as kubectl merges `$KUBECONFIG`: the first to define a name wins. But a context is refused if its name, or that of
+ * its cluster, means two clusters.
  */
 import { dirname, resolve } from 'node:path';
+import { SHARED_NAMES } from '../api/skein/cluster-name.js';
 import { readTextFile } from '../base/text.js';
 import type { ExecPlugin } from './exec-plugin.js';
 import { CliError, systemText } from './failure.js';
 import { isRecord } from '../base/is-record.js';
 import { parseYaml } from '../base/yaml.js';
+import { isSameCluster, type ClusterEntry } from './same-cluster.js';
 
 /** What a client needs to connect to a cluster as a user. PEM texts are decoded, and files are read. */
 export interface Credentials {
@@ -31,30 +34,46 @@ interface Entry {
   readonly dir: string;
 }
 
-export interface Kubeconfig {
+interface Entries {
   readonly clusters: ReadonlyMap<string, Entry>;
   readonly users: ReadonlyMap<string, Entry>;
   readonly contexts: ReadonlyMap<string, Entry>;
   readonly currentContext: string;
 }
 
+export interface Kubeconfig extends Entries {
+  /** What each file says by itself. */
+  readonly parts: readonly (Entries & { readonly file: string })[];
+}
+
 const textOf = (value: unknown): string | undefined => (typeof value === 'string' && value !== '' ? value : undefined);
 
 /** Reads and merges files. Throws a {@link CliError} for one that cannot be read or is no kubeconfig. */
 export function readKubeconfig(files: readonly string[]): Kubeconfig {
-  const clusters = new Map<string, Entry>();
-  const users = new Map<string, Entry>();
-  const contexts = new Map<string, Entry>();
-  let currentContext = '';
-  for (const file of files) {
+  const parts = files.map((file) => {
     const content = readFile(file);
     const dir = dirname(resolve(file));
-    collect(content['clusters'], 'cluster', dir, clusters);
-    collect(content['users'], 'user', dir, users);
-    collect(content['contexts'], 'context', dir, contexts);
-    currentContext ||= textOf(content['current-context']) ?? '';
-  }
-  return { clusters, users, contexts, currentContext };
+    return {
+      file,
+      clusters: collect(content['clusters'], 'cluster', dir),
+      users: collect(content['users'], 'user', dir),
+      contexts: collect(content['contexts'], 'context', dir),
+      currentContext: textOf(content['current-context']) ?? '',
+    };
+  });
+  const merged = (list: 'clusters' | 'users' | 'contexts') => {
+    const entries = new Map<string, Entry>();
+    for (const [name, entry] of parts.flatMap((part) => [...part[list]]))
+      if (!entries.has(name)) entries.set(name, entry);
+    return entries;
+  };
+  return {
+    parts,
+    clusters: merged('clusters'),
+    users: merged('users'),
+    contexts: merged('contexts'),
+    currentContext: parts.find(({ currentContext }) => currentContext !== '')?.currentContext ?? '',
+  };
 }
 
 function readFile(file: string): Fields {
@@ -71,8 +90,9 @@ function readFile(file: string): Fields {
   return content;
 }
 
-function collect(list: unknown, key: string, dir: string, into: Map<string, Entry>): void {
-  if (!Array.isArray(list)) return;
+function collect(list: unknown, key: string, dir: string): Map<string, Entry> {
+  const into = new Map<string, Entry>();
+  if (!Array.isArray(list)) return into;
   for (const item of list as unknown[]) {
     if (!isRecord(item)) continue;
     const name = textOf(item['name']);
@@ -80,6 +100,51 @@ function collect(list: unknown, key: string, dir: string, into: Map<string, Entr
     const fields = item[key];
     into.set(name, { fields: isRecord(fields) ? fields : {}, dir });
   }
+  return into;
+}
+
+/** The context that `--context` means. `skein` is short for the one that every agent's kubeconfig has. */
+export function chosenContext({ contexts, currentContext }: Kubeconfig, asked: string | undefined): string {
+  const isShort = asked === SHARED_NAMES.cluster && !contexts.has(asked) && contexts.has(SHARED_NAMES.context);
+  return isShort ? SHARED_NAMES.context : (asked ?? currentContext);
+}
+
+/** Where a context leads, for display. What is missing is empty. */
+export function targetOf({ contexts, clusters }: Entries, contextName: string) {
+  const fields = contexts.get(contextName)?.fields;
+  const cluster = textOf(fields?.['cluster']) ?? '';
+  const server = textOf(clusters.get(cluster)?.fields['server']) ?? '';
+  return { cluster, server, namespace: textOf(fields?.['namespace']) ?? 'default' };
+}
+
+function clusterEntry(name: string, entry: Entry): ClusterEntry {
+  const server = textOf(entry.fields['server']);
+  try {
+    return { name, server, ca: pemOf(entry, 'certificate-authority') };
+  } catch (error) {
+    // A CA file that is gone matters only if its entry is used.
+    if (error instanceof CliError) return { name, server, ca: undefined };
+    throw error;
+  }
+}
+
+/** Why it is uncertain which cluster a context means; undefined if the files agree. */
+export function ambiguityOf(config: Kubeconfig, contextName: string): string | undefined {
+  const conflict = (what: string, clusterIn: (part: Entries) => string | undefined) => {
+    const [first, ...others] = config.parts.flatMap((part) => {
+      const name = clusterIn(part);
+      const entry = name === undefined ? undefined : (part.clusters.get(name) ?? config.clusters.get(name));
+      return name !== undefined && entry ? [{ file: part.file, ...clusterEntry(name, entry) }] : [];
+    });
+    const other = first && others.find((one) => !isSameCluster(first, one));
+    return other && `${what} means one cluster in ${first.file} and another in ${other.file}`;
+  };
+  const { cluster } = targetOf(config, contextName);
+  const found =
+    conflict(`the context "${contextName}"`, (part) => textOf(part.contexts.get(contextName)?.fields['cluster'])) ??
+    conflict(`the cluster name "${cluster}"`, (part) => (part.clusters.has(cluster) ? cluster : undefined));
+  const remedy = 'choose one file with --kubeconfig, or get files with unique names from `skein kubeconfig`';
+  return found && `${found}: ${remedy}`;
 }
 
 /** The server and identity of a context; the current one unless named. Throws a {@link CliError}. */
@@ -96,6 +161,8 @@ export function clusterOf(config: Kubeconfig, contextName: string): Credentials 
   if (contextName === '') throw new CliError('the kubeconfig has no current-context');
   const context = config.contexts.get(contextName);
   if (!context) throw new CliError(`context "${contextName}" does not exist`);
+  const ambiguity = ambiguityOf(config, contextName);
+  if (ambiguity !== undefined) throw new CliError(ambiguity);
   const clusterName = textOf(context.fields['cluster']) ?? '';
   const cluster = config.clusters.get(clusterName);
   if (!cluster) throw new CliError(`cluster "${clusterName}" does not exist`);

@@ -5,6 +5,7 @@
 import { Command, CommanderError } from 'commander';
 import { candidates } from './completion.js';
 import { withCommandFirst } from './compose/leading-flags.js';
+import { beginCommand } from './connection.js';
 import type { CliContext } from './context.js';
 import { describeFailure, SilentExit, UsageError } from './failure.js';
 import { runKubectl } from './kubectl.js';
@@ -118,6 +119,7 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
       summary: 'Print the kubeconfig of the administrator',
       load: () => import('./commands/kubeconfig.js'),
     },
+    { name: 'context', summary: 'List clusters and switch between them', load: () => import('./commands/context.js') },
     { name: 'login', summary: 'Sign in with an OIDC identity provider', load: () => import('./commands/login.js') },
   ],
   'Back up and restore:': [
@@ -223,6 +225,7 @@ async function buildProgram(args: readonly string[], context: CliContext): Promi
   const program = new Command('skein')
     .description('A peer-to-peer Kubernetes-API cluster: run `skein install` on each machine, and talk to any peer.')
     .exitOverride()
+    .hook('preAction', (_, action) => beginCommand(action.name(), context))
     .showSuggestionAfterError(true)
     .helpOption('-h, --help', 'Show help')
     .commandsGroup(OTHER_COMMANDS)

@@ -1,18 +1,20 @@
 /** `skein kubeconfig`: prints what kubectl needs, made by the agent on this machine. */
-import { chmodSync, existsSync, lchownSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, lchownSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { parseDocument, visit } from 'yaml';
-import { makeDirectories } from '../../base/directories.js';
+import { parseDocument, stringify, visit } from 'yaml';
 import { readTextFile } from '../../base/text.js';
 import { ADMIN_KUBECONFIG, dataDirOf, DEFAULT_DATA_DIR, forbiddenText } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText, UsageError } from '../failure.js';
+import { changeKubeconfig, type Content } from '../kubeconfig-file.js';
+import { withAdministrator } from '../kubeconfig-merge.js';
 
 interface Flags {
   readonly server?: string;
   readonly dataDir?: string;
   readonly output?: string;
+  readonly name?: string;
 }
 
 export function configure(command: Command, context: CliContext): void {
@@ -23,7 +25,11 @@ export function configure(command: Command, context: CliContext): void {
       '--data-dir <dir>',
       `Data directory of the agent on this machine (default: ${DEFAULT_DATA_DIR}; SKEIN_DATA_DIR)`,
     )
-    .option('-o, --output <file>', 'Write it to this file, readable by its owner only')
+    .option('--name <name>', "Name of the context, such as staging (default: the cluster's name)")
+    .option(
+      '-o, --output <file>',
+      'Merge it into this file, readable by its owner only, and make it the current context',
+    )
     .action(async (flags: Flags) => {
       const file = join(dataDirOf(flags, context), ADMIN_KUBECONFIG);
       let text: string;
@@ -34,31 +40,38 @@ export function configure(command: Command, context: CliContext): void {
         const why = isClosed ? forbiddenText(file) : `cannot read the kubeconfig: ${systemText(cause)}`;
         throw new CliError(why, 1, { cause });
       }
-      const kubeconfig = flags.server === undefined ? text : withServer(text, flags.server);
-      if (flags.output === undefined) context.stdout.write(kubeconfig);
-      else await writePrivate(flags.output, kubeconfig, context);
+      if (flags.name?.trim() === '') throw new UsageError('--name must not be empty');
+      await deliver(flags.server === undefined ? text : withServer(text, flags.server), flags, context);
     });
+}
+
+async function deliver(text: string, { output, name }: Flags, context: CliContext): Promise<void> {
+  const admin = parseDocument(text).toJS() as Content;
+  const alone = () => (name === undefined ? text : stringify(withAdministrator({}, admin, name), { lineWidth: 0 }));
+  if (output === undefined) return void context.stdout.write(alone());
+  if (isStream(output)) return writeFileSync(output, alone());
+  await mergeInto(output, (content) => withAdministrator(content, admin, name), context);
+  context.stdout.write(`The current context of ${output} is now "${name ?? String(admin['current-context'])}".\n`);
+}
+
+/** Such as /dev/stdout, which has nothing to merge with. */
+function isStream(file: string): boolean {
+  const stats = existsSync(file) ? statSync(file) : undefined;
+  return resolve(file) === '/dev/stdout' || (stats !== undefined && (stats.isCharacterDevice() || stats.isFIFO()));
 }
 
 /**
  * Anyone who can read the kubeconfig is the cluster's administrator. What sudo creates in a directory of the user who
  * ran it belongs to that user, whose kubectl could not read it otherwise.
  */
-async function writePrivate(file: string, text: string, { env }: CliContext): Promise<void> {
-  try {
-    const created: string[] = [];
-    let existing = resolve(file);
-    for (; !existsSync(existing); existing = dirname(existing)) created.push(existing);
-    await makeDirectories(dirname(file), 0o700);
-    writeFileSync(file, text, { mode: 0o600 });
-    // An existing file would otherwise keep its mode.
-    chmodSync(file, 0o600);
-    const { uid, gid } = statSync(existing);
-    if (process.geteuid?.() === 0 && env['SUDO_UID'] === String(uid))
-      for (const path of created) lchownSync(path, uid, gid);
-  } catch (cause) {
-    throw new CliError(`cannot write the kubeconfig: ${systemText(cause)}`, 1, { cause });
-  }
+async function mergeInto(file: string, change: (content: Content) => Content, { env }: CliContext): Promise<void> {
+  const created: string[] = [];
+  let existing = resolve(file);
+  for (; !existsSync(existing); existing = dirname(existing)) created.push(existing);
+  await changeKubeconfig(file, change);
+  const { uid, gid } = statSync(existing);
+  if (process.geteuid?.() === 0 && env['SUDO_UID'] === String(uid))
+    for (const path of created) lchownSync(path, uid, gid);
 }
 
 /** The same file with every cluster at another address; everything else stays as it is. */

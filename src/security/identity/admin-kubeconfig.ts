@@ -1,25 +1,37 @@
 /** The text of `admin.kubeconfig`, for a client certificate with full rights. */
+import { clusterNameOf, SHARED_NAMES } from '../../api/skein/cluster-name.js';
 import type { CertificatePem } from '../ca/authority.js';
 
-export function adminKubeconfig(apiUrl: string, caCertPem: string, { certPem, keyPem }: CertificatePem): string {
+/** Clients merge kubeconfigs by name, so the cluster and the user have names that no other cluster has. */
+export function adminKubeconfig(
+  clusterId: string,
+  apiUrl: string,
+  caCertPem: string,
+  { certPem, keyPem }: CertificatePem,
+): string {
+  const name = clusterNameOf(clusterId);
   const base64 = (text: string) => Buffer.from(text).toString('base64');
   return `apiVersion: v1
 kind: Config
 clusters:
-- name: skein
+- name: ${name}
   cluster:
     server: ${apiUrl}
     certificate-authority-data: ${base64(caCertPem)}
 users:
-- name: kubernetes-admin
+- name: admin@${name}
   user:
     client-certificate-data: ${base64(certPem)}
     client-key-data: ${base64(keyPem)}
 contexts:
-- name: kubernetes-admin@skein
+- name: ${name}
   context:
-    cluster: skein
-    user: kubernetes-admin
-current-context: kubernetes-admin@skein
+    cluster: ${name}
+    user: admin@${name}
+- name: ${SHARED_NAMES.context}
+  context:
+    cluster: ${name}
+    user: admin@${name}
+current-context: ${name}
 `;
 }

@@ -151,7 +151,7 @@ export class Certificates implements Service, TlsRenewals {
     const { ca, trustedPem: caPem, identity } = this.keyring;
     const issued = await ca.issueClient({ ...ADMIN, lifeMs });
     const path = join(dataDir, 'admin.kubeconfig');
-    await writeFile(`${path}.new`, adminKubeconfig(apiUrl, caPem, issued), { mode: 0o600 });
+    await writeFile(`${path}.new`, adminKubeconfig(identity.clusterId, apiUrl, caPem, issued), { mode: 0o600 });
     await rename(`${path}.new`, path);
     const client = await ca.issueClient({ commonName: KUBELET_CLIENT_USER, organizations: [], lifeMs });
     this.kubeletClient = withChain(client, identity.caChain);

@@ -72,6 +72,7 @@ Manage the cluster:
   rebalance       Spread replicas out again after a machine returns
   rotate          Replace the cluster's keys
   kubeconfig      Print the kubeconfig of the administrator
+  context         List clusters and switch between them
   login           Sign in with an OIDC identity provider
 
 Back up and restore:
