@@ -12,6 +12,8 @@ import type { Gauge } from '../../base/progress.js';
 export interface DiskCounters {
   readonly readBytes: number;
   readonly writtenBytes: number;
+  /** The completed write requests. */
+  readonly writes: number;
   /** The requests that the device has accepted and not completed. */
   readonly inFlight: number;
   /** For how long it has had any. */
@@ -41,6 +43,7 @@ export function countersOf(device: string, read = readKernelFile): DiskCounters 
   return {
     readBytes: (fields[2] ?? 0) * SECTOR_BYTES,
     writtenBytes: (fields[6] ?? 0) * SECTOR_BYTES,
+    writes: fields[4] ?? 0,
     inFlight: fields[8] ?? 0,
     busyMs: fields[9] ?? 0,
   };

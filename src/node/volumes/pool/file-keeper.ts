@@ -1,6 +1,7 @@
 /**
  * Watches a pool file: grows it ahead of its writers, converts it if it is sparse, gives unused room back,
- * and moves it to `volumeDevice`. At rest, a tick reads three counters in the kernel's memory.
+ * and moves it to `volumeDevice`. It also adjusts the limit of unwritten data. At rest, a tick reads four counters
+ * in the kernel's memory.
  */
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
@@ -13,7 +14,7 @@ export interface FileKeeperDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly events: Pick<EventRecorder, 'event'>;
-  readonly pool: Pick<MachinePool, 'poolFile' | 'isFileReadOnly' | 'isMisplaced' | 'moveToDevice'>;
+  readonly pool: Pick<MachinePool, 'poolFile' | 'dirtyLimit' | 'isFileReadOnly' | 'isMisplaced' | 'moveToDevice'>;
 }
 
 /** The time between ticks: while the pool changes, while a writer could fill it within a second, and otherwise. */
@@ -49,7 +50,10 @@ export class FileKeeper implements Service {
   ) {}
 
   start(): Promise<void> {
-    this.cancel = this.deps.clock.interval(REST_MS, () => this.run());
+    this.cancel = this.deps.clock.interval(REST_MS, () => {
+      this.deps.pool.dirtyLimit?.adjust();
+      this.run();
+    });
     return Promise.resolve();
   }
 

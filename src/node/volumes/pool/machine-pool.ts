@@ -26,6 +26,7 @@ import { BtrfsCounters, uuidAt } from './btrfs-counters.js';
 import { BtrfsPool } from './btrfs-pool.js';
 import { keepQuotasConsistent } from './btrfs-quotas.js';
 import { DirectoryPool } from './directory-pool.js';
+import { DirtyLimit } from './dirty-limit.js';
 import { Extents } from './extents.js';
 import { spaceAt } from './file-blocks.js';
 import { loopsOf, mountDevice, mountFile } from './pool-disk.js';
@@ -57,6 +58,8 @@ const BTRFS_MAGIC = 0x9123683e;
 /** One turn of reclaiming moves at most this much, and leaves this much of the pool free. */
 const [MAX_MOVED_BYTES, SPARED_BYTES] = [256 * 2 ** 20, 32 * 2 ** 20];
 
+export const poolMountIn = (dataDir: string): string => join(dataDir, 'volumes', 'btrfs');
+
 export class MachinePool implements VolumePool, PoolSpace {
   private readonly plain: string;
   /** Where the volumes' btrfs is mounted, when there is one. */
@@ -64,6 +67,8 @@ export class MachinePool implements VolumePool, PoolSpace {
   readonly extents: Extents;
   /** Defined while the pool is open, and in its file alone. */
   poolFile: PoolFile | undefined;
+  /** Defined while the pool is open, and is a file system of its own. */
+  dirtyLimit: DirtyLimit | undefined;
   private readonly file: string;
   private readonly move: PoolMove | undefined;
   /** Defined while the pool is open, and has a file. */
@@ -78,7 +83,7 @@ export class MachinePool implements VolumePool, PoolSpace {
   ) {
     const directory = join(options.root, 'volumes');
     this.plain = join(directory, 'plain');
-    this.mount = join(directory, 'btrfs');
+    this.mount = poolMountIn(options.root);
     this.file = join(directory, 'pool.img');
     if (options.device !== undefined) this.move = new PoolMove(this.disk, this.file, options.device);
     this.extents = new Extents(deps.command, join(directory, 'extents'));
@@ -307,13 +312,19 @@ export class MachinePool implements VolumePool, PoolSpace {
       return this.directories;
     }
     await mkdir(this.mount, { recursive: true, mode: 0o711 });
-    this.poolFile = this.counters = undefined;
+    this.poolFile = this.counters = this.dirtyLimit = undefined;
     if (!(await isMountPoint(this.mount))) await this.mountPool();
     const pool = new BtrfsPool(this.deps.command, this.subvolumes, this.deps.log, this.extents, this);
     await pool.prepare();
     // This is skipped on a file system that others use too.
     if (await isMountPoint(this.mount)) await keepQuotasConsistent(this.deps.command, this.mount);
-    if ((await exists(this.file)) && (await isMountPoint(this.mount))) await this.openFile(pool);
+    const uuid = (await isMountPoint(this.mount)) ? await uuidAt(this.deps.command, this.mount) : undefined;
+    if (uuid !== undefined) {
+      const counters = new BtrfsCounters(uuid);
+      if (await exists(this.file)) await this.openFile(pool, counters);
+      // A subvolume of the machine's own btrfs may be mounted here too.
+      if (this.counters || this.options.device !== undefined) this.dirtyLimit = new DirtyLimit(this.deps.log, counters);
+    }
     this.limited = pool;
     return pool;
   }
@@ -335,11 +346,8 @@ export class MachinePool implements VolumePool, PoolSpace {
   }
 
   /** A file is resized only if it is the one device of the mounted btrfs. */
-  private async openFile(pool: BtrfsPool): Promise<void> {
+  private async openFile(pool: BtrfsPool, counters: BtrfsCounters): Promise<void> {
     const { command, log } = this.deps;
-    const uuid = await uuidAt(command, this.mount);
-    if (uuid === undefined) return;
-    const counters = new BtrfsCounters(uuid);
     const [devices, loops] = [counters.devices(), await loopsOf(command, this.file)];
     const isInFile = devices.length === 1 && loops.some((loop) => basename(loop) === devices[0]);
     if (isInFile || (await this.move?.hasBegun())) this.counters = counters;
