@@ -139,7 +139,8 @@ function routeRow(route: Route): string[] {
   const [does, authorization = declared] = ROUTE_TEXTS[keyOf(route)] ?? [];
   if (!does || !authorization) throw new Error(`describe "${keyOf(route)}" in scripts/generate-api-doc.ts`);
   const limit = body === 'none' ? '' : body.maxBytes === Infinity ? 'any' : amount(body.maxBytes, BYTES);
-  const deadline = deadlineMs === 'none' ? 'none' : amount(deadlineMs, MILLISECONDS);
+  const deadline =
+    deadlineMs === 'none' ? 'none' : amount(deadlineMs, MILLISECONDS) + (route.isTransfer ? ' below 100 kbit/s' : '');
   return [`\`${methods.join(', ')} ${shortPath(route)}\``, does, authorization, limit, deadline];
 }
 

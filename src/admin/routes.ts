@@ -247,6 +247,7 @@ function transferRoutes(deps: AdminDeps): Route[] {
       access: 'path',
       body: { maxBytes: 256 * GIB, streamed: true },
       deadlineMs: 6 * HOUR,
+      isTransfer: true,
       serve: json(async ({ upload }) => ({ tags: await deps.importImage(upload) })),
     },
     {
@@ -255,6 +256,7 @@ function transferRoutes(deps: AdminDeps): Route[] {
       access: 'path',
       body: { maxBytes: MAX_ARCHIVE_BYTES, streamed: true },
       deadlineMs: HOUR,
+      isTransfer: true,
       serve: (call) => deps.forwarder.forward(call),
     },
     {
@@ -263,6 +265,7 @@ function transferRoutes(deps: AdminDeps): Route[] {
       access: 'path',
       body: { maxBytes: MAX_ARCHIVE_BYTES, streamed: true },
       deadlineMs: HOUR,
+      isTransfer: true,
       serve: json(({ upload, url: { searchParams } }) =>
         deps.upgrades.take(upload, {
           hash: searchParams.get('sha256') ?? '',

@@ -19,6 +19,9 @@ import { machineSpec } from '../node/kubelet/server/machine-spec.js';
 import { cachedInventory } from '../platform/host/inventory.js';
 import type { NodeHandlers } from '../client/node-calls/calls.js';
 import { methodServer } from '../client/node-calls/server.js';
+import type { NodeDisk } from '../api/node-calls/method.js';
+import { poolMountIn } from '../node/volumes/pool/machine-pool.js';
+import { diskProgress } from '../platform/host/disk-progress.js';
 import { dnsIp } from '../api/service-addresses.js';
 
 export interface KubeletServerParts {
@@ -45,6 +48,8 @@ export function createKubeletServer(deps: NodeDeps, parts: KubeletServerParts, s
   const images = imageHandlers(runtime, (id, name) => parts.images.allowed(id, name));
   const { metrics } = deps;
   const slis = new HealthSlis([], 'healthz');
+  const writeProgress = (disk: NodeDisk) =>
+    diskProgress(disk === 'pool' ? poolMountIn(config.dataDir) : config.dataDir, 'writes');
   return new KubeletServer(
     {
       ...deps,
@@ -75,7 +80,7 @@ export function createKubeletServer(deps: NodeDeps, parts: KubeletServerParts, s
       tls: { ...settings.certificates.tls, requestCert: true, rejectUnauthorized: false },
       renewals: settings.certificates,
       authorize: kubeletAuthorization(settings.access, nodeName),
-      extra: [methodServer({ ...deps, callerOf }, { ...releaseHandlers, ...images, ...parts.handlers })],
+      extra: [methodServer({ ...deps, callerOf, writeProgress }, { ...releaseHandlers, ...images, ...parts.handlers })],
     },
   );
 }

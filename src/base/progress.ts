@@ -31,7 +31,15 @@ export interface Progress {
 export const STALL_MS = 120_000;
 /** Fewer bytes than these are no progress: neither a dying disk nor a hostile sender may hold work for ever. */
 export const PROGRESS_BYTES = 64 * 1024;
+/** About 100 kbit/s. A transfer for a party that is not trusted must reach this rate on average. */
+const SLOWEST_BYTES_PER_HOUR = 40 * 2 ** 20;
 const CHECKS_PER_STALL = 8;
+
+/** Allows any duration to a transfer that reaches the slowest rate in every period of this length. */
+export const slowestPace = (periodMs: number): Patience => ({
+  stallMs: periodMs,
+  leastBytes: (periodMs / 3_600_000) * SLOWEST_BYTES_PER_HOUR,
+});
 
 export class StalledError extends Error {
   readonly code = 'ERR_STALLED';

@@ -185,12 +185,26 @@ class History {
       const holder = world.machines.find(({ name }) => name === lastHolderOf(world.lease));
       const machine =
         (random.int(3) > 0 && holder) || (world.machines[random.int(world.machines.length)] as VolumeMachine);
+      if (world.isCheap) await this.slowDown(holder ?? machine);
       world.note(kind, machine.label);
       this.changedMs = clock.monotonicMs();
       this.faults[kind]?.(machine);
       await this.observe(machine, kind);
     }
     if (world.problems.length === 0) await this.recover();
+  }
+
+  /** The next fault meets a link or a disk that has been slow for up to three minutes. */
+  private async slowDown(machine: VolumeMachine): Promise<void> {
+    const { world } = this;
+    const { random } = world;
+    const forMs = random.int(180_000);
+    const isLink = random.int(3) > 0;
+    world.note(isLink ? 'slow link' : 'slow disk', machine.label);
+    if (isLink) machine.uplinkMs = random.int(100_000);
+    else machine.isBacklogged = true;
+    this.later(() => Object.assign(machine, { uplinkMs: 0, isBacklogged: false }), forMs);
+    await world.clock.run(random.int(forMs + 1));
   }
 
   private async observe(machine: VolumeMachine, kind: string): Promise<void> {
@@ -212,6 +226,8 @@ class History {
     if (!isCalm || !world.isQuorate || !world.isScaledUp || world.machines.length > world.peers.length) return;
     const { writer, failover } = world;
     if (world.machines.some((one) => one.isPaused && isHealthy(one))) world.fail('a writer stays frozen');
+    // What follows are promises of speed.
+    if (world.isCheap) return;
     if (kind === 'full disk' && couldMove && !world.isManual && machine.wantsPod)
       world.fail('the pod stays on a read-only pool');
     if (!writer || !failover || !isHealthy(writer) || world.machines.some((one) => one.hasPoolFault || one.isCrowded))
@@ -314,6 +330,9 @@ class History {
 }
 
 export const runVolumeHistory = (seed: number, isTraced = false): Promise<World> => run(new World(seed, isTraced));
+
+export const runSlowHistory = (seed: number, isTraced = false): Promise<World> =>
+  run(Object.assign(new World(seed, isTraced), { isCheap: true }));
 
 /** The first holder is `a`, and the first copy is on `b`. */
 export const runWorkerHistory = (seed: number, worker: string, isTraced = false): Promise<World> =>

@@ -16,7 +16,6 @@ import { COPIES_LABEL, WORKER_KUBELET } from '../../src/api/workers/nodes.js';
 import { rfc3339 } from '../../src/base/clock.js';
 import { silentLogger, type Logger } from '../../src/base/log.js';
 import { seededRandom } from '../../src/base/random.js';
-import { OUTDATED_MS } from '../../src/node/volumes/replicated/copy-tracker.js';
 import {
   finalSnapshotOf,
   INSTANCE,
@@ -36,7 +35,7 @@ const NOT_READY_MS = 5_000;
 const REJOIN_MS = 6_000;
 const SHUTDOWN_MS = 90_000;
 /** A copy of this age may be passed over for an older one: see `CopyTracker.least`. */
-const MAY_BE_LOST_MS = OUTDATED_MS + 15_000;
+const MAY_BE_LOST_MS = 75_000;
 
 /** Writes that every later writer must have, unless an administrator gives them up. */
 interface Promised {
@@ -70,6 +69,10 @@ export class World implements VolumeWorld {
   worker: string | undefined;
   notReadyMs = NOT_READY_MS;
   isManual = false;
+  /** An automatic failover loses at most this many writes. The pod makes one a second. */
+  maxLostWrites = 60;
+  /** Links and disks become slow at times. */
+  isCheap = false;
   /** The pod's affinity excludes this node. */
   shunned: string | undefined;
   isScaledUp = true;
@@ -86,6 +89,8 @@ export class World implements VolumeWorld {
   private readonly seenMs = new Map<string, number>();
   /** The machines that shut down: when they said so, and when their pod has stopped. */
   private readonly leaving = new Map<VolumeMachine, { readonly sinceMs: number; readonly stopsMs: number }>();
+  /** The pod's last write. */
+  private newest: Content | undefined;
   private takenOverBy: string | undefined;
   private readonly lastLeases = new Map<string | undefined, Lease>();
   private lastStarted: VolumeMachine | undefined;
@@ -277,6 +282,7 @@ export class World implements VolumeWorld {
     this.hasBeenSteady ||= nowMs - sinceMs > 8_000;
     for (const [machine, { stopsMs }] of this.leaving) machine.wantsPod &&= nowMs < stopsMs;
     for (const machine of this.machines) machine.tick();
+    this.newest = this.writer?.image.volume ?? this.newest;
     this.checkWriters();
   }
 
@@ -395,6 +401,8 @@ export class World implements VolumeWorld {
     this.takenOverBy = undefined;
     this.note('failover', name);
     if (this.isManual && !this.isForced) this.fail('a class that waits for its machine failed over');
+    const lost = includes(this.newest, content) ? (this.newest?.depth ?? 0) - content.depth : 0;
+    if (lost > this.maxLostWrites && !this.isForced) this.fail(`a failover to ${name} lost ${lost} s of writes`);
     this.failover = written(content, `failover to ${name}`);
     this.promise({ content: this.failover, why: 'was written after a failover', onlyOn: name });
     return this.failover;

@@ -172,6 +172,7 @@ function createAgent(
         membership.setAttributes({ ...present, diskFault });
       },
       () => (isDiskFull() ? Promise.reject(new Error('ENOSPC: no space left on device')) : Promise.resolve()),
+      () => 0,
     ),
   ];
   return { membership, replica, services, client, keeper: node.keeper, node: node.parts, workerApi, rotation, roleApi };

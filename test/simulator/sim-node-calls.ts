@@ -32,6 +32,8 @@ export interface SimNodeCallsDeps {
   readonly connect: (node: string) => SimNodeConnection | undefined;
   /** The size of a simulated stream, in bytes. */
   readonly sizeOf?: (data: Readable) => number;
+  /** The time that the data of a call takes to arrive. Bytes flow meanwhile, so it is no silence. */
+  readonly uploadMs?: () => number;
   /** Stands for the authorizer, if the caller is a worker. */
   readonly grants?: (right: NonNullable<ReturnType<typeof workerRightFor>>) => boolean;
 }
@@ -48,7 +50,7 @@ export class SimNodeCalls implements NodeCalls {
     parameters: ParametersOf<Name>,
     { data, onSent, signal }: CallOptions = {},
   ): Promise<ResultOf<Name>> {
-    const { clock, caller, delayMs, connect, sizeOf, grants } = this.deps;
+    const { clock, caller, delayMs, connect, sizeOf, uploadMs, grants } = this.deps;
     const { callers, deadline, result } = methodNamed(name);
     const { method, path } = requestLineOf(name, parameters);
     await clock.sleep(delayMs(), signal);
@@ -58,6 +60,10 @@ export class SimNodeCalls implements NodeCalls {
     if (caller.worker && callers !== 'anyone' && !(right && grants?.(right)))
       throw refusalBy(node, name, 403, 'Forbidden');
     if (data && sizeOf) onSent?.(sizeOf(data));
+    for (let leftMs = data ? (uploadMs?.() ?? 0) : 0; leftMs > 0; leftMs -= 1_000) {
+      await clock.sleep(Math.min(leftMs, 1_000), signal);
+      if (!connection.isOpen()) throw new Error(`lost the connection to ${node}`);
+    }
     const closed = new AbortController();
     const call = { caller, data: data ?? Readable.from([]), signal: closed.signal };
     const answer = dispatch(connection.handlers, name, throughJson(parameters), call);

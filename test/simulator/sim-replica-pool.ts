@@ -6,15 +6,17 @@ export interface SimPoolDeps {
   /** Throws if the pool cannot be read. */
   readonly diskOf: (volume?: string) => SimSnapshotDisk;
   readonly isReadOnly: () => boolean;
+  readonly writtenBytes: () => number;
 }
 
-export function simReplicaPool({ diskOf, isReadOnly }: SimPoolDeps): ReplicaDisk & SnapshotStore {
+export function simReplicaPool({ diskOf, isReadOnly, writtenBytes }: SimPoolDeps): ReplicaDisk & SnapshotStore {
   const pool: ReplicaDisk & SnapshotStore = {
     snapshots: () => Promise.resolve(pool),
     pins: async (volume) => diskOf(volume).pins(),
     freeBytes: () => Promise.resolve(FREE_BYTES),
     isReadOnly: () => Promise.resolve(isReadOnly()),
     probe: async (writes) => diskOf().probe(writes),
+    writeProgress: () => writtenBytes,
     list: async (volume) => diskOf(volume).list(),
     hasVolume: async (volume) => diskOf(volume).hasVolume(),
     isAllIn: async (volume, snapshot) => diskOf(volume).isAllIn(snapshot),

@@ -77,6 +77,11 @@ export class VolumeMachine {
   isReadOnly = false;
   /** Writes to the pool do not end. */
   isHung = false;
+  /** The disk writes a backlog, for which snapshots and syncs wait. Small writes of the pod pass. */
+  isBacklogged = false;
+  /** The time that a copy from this machine spends on the link. */
+  uplinkMs = 0;
+  private writtenBytes = 0;
   /** The pool cannot be mounted. */
   isUnreadable = false;
   /** The pool has no room for copies. */
@@ -142,7 +147,7 @@ export class VolumeMachine {
   switchOff(isClean: boolean): void {
     this.killAgent();
     for (const cancel of this.deadlines.values()) cancel();
-    this.isOn = this.isPodHere = this.wantsPod = this.isReadOnly = this.isHung = false;
+    this.isOn = this.isPodHere = this.wantsPod = this.isReadOnly = this.isHung = this.isBacklogged = false;
     this.runsSinceMs = undefined;
     if (!isClean) this.image.receipts.clear();
   }
@@ -174,6 +179,7 @@ export class VolumeMachine {
     const pause = async () => {
       await clock.sleep(this.delayMs());
       if (this.isHung) await poolAnswers();
+      while (this.isBacklogged) await clock.sleep(1_000);
     };
     const disk = this.openPool(pause);
     const integrity = new SimIntegrity(clock, (volume) =>
@@ -257,12 +263,13 @@ export class VolumeMachine {
       if (!disk || this.isUnreadable) throw new PoolError('ERR_POOL', 'the pool cannot be mounted');
       return disk;
     };
-    return simReplicaPool({ diskOf, isReadOnly });
+    return simReplicaPool({ diskOf, isReadOnly, writtenBytes: () => this.writtenBytes });
   }
 
   /** One second of the container and the kubelet. */
   tick(): void {
     const { agent, world } = this;
+    if (this.isBacklogged && !this.isHung) this.writtenBytes += 8_000_000;
     for (const image of this.canWrite && !world.isIdle ? world.volumeNames.map((name) => this.imageOf(name)) : [])
       image.volume = written(image.volume, `${this.label}@${world.clock.monotonicMs()}`);
     if (!agent || !this.isAwake || this.isStarting) return;
@@ -341,6 +348,7 @@ export class VolumeMachine {
       delayMs: () => this.delayMs(),
       grants: () => true,
       sizeOf: sizeOfStream,
+      uploadMs: () => this.uplinkMs,
       connect: (to) => {
         const other = this.world.route(this, to);
         const agent = other?.agent;

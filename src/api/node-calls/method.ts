@@ -25,6 +25,8 @@ export interface Caller {
   readonly isAdministrator?: boolean;
 }
 
+export type NodeDisk = 'pool' | 'data-directory';
+
 export interface NodeMethod {
   /**
    * Who may call it. `peers` includes administrators and users with the right to `nodes/proxy`. A {@link WorkerRight}
@@ -67,6 +69,8 @@ export interface NodeMethod {
     readonly firstByteMs?: number;
     /** The interval at which the server sends a newline while the handler runs. */
     readonly heartbeatMs?: number;
+    /** While the handler runs and this disk completes writes, the server breaks the silence with status 102. */
+    readonly waitsFor?: NodeDisk;
   };
   /** The call neither reuses a connection nor leaves one open. */
   readonly ownConnection?: true;

@@ -14,6 +14,7 @@ import { anything, flag, listOf, matching, number, optional, record, text } from
 
 const [SECOND, MINUTE, MIB] = [1_000, 60_000, 2 ** 20];
 const USUAL = { silenceMs: 2 * MINUTE };
+const ON_POOL = { ...USUAL, waitsFor: 'pool' } as const;
 const BYTES = 'application/octet-stream';
 const TAR = 'application/x-tar';
 
@@ -23,7 +24,7 @@ const byteCount = optional(matching(/^\d{1,15}$/));
 const claim = { namespace: text, claim: text };
 const difference = { id: text, base: optional(text) };
 
-const COPY = { deadline: USUAL, errors: { ERR_VOLUME_REFUSED: 409, ERR_POOL_FULL: 507 } } as const;
+const COPY = { deadline: ON_POOL, errors: { ERR_VOLUME_REFUSED: 409, ERR_POOL_FULL: 507 } } as const;
 const READS_VOLUME = { verb: 'get', resource: 'volumes', object: 'volume' } as const;
 const NFS = {
   callers: { verb: 'create', resource: 'mounts', object: 'volume' },
@@ -37,7 +38,7 @@ const ARCHIVE = {
   callers: 'peers',
   errors: { ERR_VOLUME_REFUSED: 409, ERR_UNUSABLE_ARCHIVE: 422, ERR_POOL_FULL: 507 },
   // restic retries a target that does not answer for less than this, and nothing flows meanwhile.
-  deadline: { silenceMs: 20 * MINUTE },
+  deadline: { silenceMs: 20 * MINUTE, waitsFor: 'pool' },
   ownConnection: true,
 } as const;
 const LINKED = {
@@ -45,11 +46,11 @@ const LINKED = {
   body: 'framed',
   result: { json: anything },
   maxBytes: MIB,
-  deadline: USUAL,
+  deadline: ON_POOL,
 } as const;
 const REBOOT_DEADLINE = { answerMs: 5 * SECOND, silenceMs: 5 * SECOND };
-const TRASH = { callers: 'peers', result: { json: anything }, errors: 'Status', deadline: USUAL } as const;
-const WORKER = { ...TRASH, callers: 'administrators' } as const;
+const TRASH = { callers: 'peers', result: { json: anything }, errors: 'Status', deadline: ON_POOL } as const;
+const WORKER = { ...TRASH, callers: 'administrators', deadline: { ...USUAL, waitsFor: 'data-directory' } } as const;
 
 export const NODE_METHODS = {
   /** The kubelet answers this itself. */
@@ -73,6 +74,7 @@ export const NODE_METHODS = {
   /** A peer reads the Leases of all volumes that the calling worker holds, in a majority. */
   'volumes.prove': {
     ...COPY,
+    deadline: USUAL,
     callers: READS_VOLUME,
     route: 'GET /skein/v1/volume-proofs/{volume}',
     parameters: { volume: name },
@@ -183,7 +185,7 @@ export const NODE_METHODS = {
     headers: { size: 'content-length' },
     body: 'data',
     result: { status: 201 },
-    deadline: { silenceMs: 5 * MINUTE },
+    deadline: { silenceMs: 5 * MINUTE, waitsFor: 'data-directory' },
   },
 
   /** Takes snapshots of one instant. `archives.save` accepts each alias once, in place of its volume. */
@@ -194,7 +196,7 @@ export const NODE_METHODS = {
     body: 'json',
     result: { json: listOf(record({ volume: name, alias: name })) },
     maxBytes: 32_768,
-    deadline: USUAL,
+    deadline: ON_POOL,
   },
   /** Sends a volume's files as a tar archive. The warning says what it lacks. */
   'archives.save': {

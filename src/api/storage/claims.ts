@@ -56,6 +56,8 @@ export const DATA_FINALIZER = 'volumes.skein.dev/data';
 export const COPIED = 'skein.dev/Copied';
 /** The reason of {@link COPIED} when there are current copies, but only where the pods may not run. */
 export const POD_CANNOT_FOLLOW = 'PodCannotFollow';
+/** The reason of {@link COPIED} when copies advance, but too slowly for an automatic failover. */
+export const COPY_TOO_SLOW = 'CopyTooSlow';
 /** A claim's condition: what its last failover left behind, and where. */
 export const FAILED_OVER = 'skein.dev/FailedOver';
 /** A claim's condition: little of its volume is left. */
@@ -67,6 +69,10 @@ export const DAMAGED = 'skein.dev/Damaged';
 /** The condition of a claim whose volume has btrfs subvolumes in it. */
 export const NESTED_SUBVOLUMES = 'skein.dev/NestedSubvolumes';
 export const NESTED_TEXT = 'the volume contains btrfs subvolumes, which copies, snapshots and backups leave out';
+
+/** Whether copies of a claim's volume are late, but advance. Its writer withdraws this when they stall. */
+export const isCopiedSlowly = (claim: DeepReadonly<PersistentVolumeClaim> | undefined): boolean =>
+  claim?.status?.conditions?.some(({ reason }) => reason === COPY_TOO_SLOW) ?? false;
 
 export const annotationOf = (
   { metadata }: DeepReadonly<PersistentVolume> | DeepReadonly<PersistentVolumeClaim>,

@@ -6,8 +6,8 @@ import type { Command } from 'commander';
 import { ApiError, isNotFound } from '../../api/errors.js';
 import { isUpstreamKubelet } from '../../api/skein/node-kinds.js';
 import { isReady } from '../../api/readiness.js';
-import { LEASES, NODES, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
-import { claimNamesOf } from '../../api/storage/claims.js';
+import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
+import { claimNamesOf, isCopiedSlowly } from '../../api/storage/claims.js';
 import { VOLUMESNAPSHOTCONTENTS } from '../../api/storage/snapshots.js';
 import { isTrashRecord, TRASH_PATH } from '../../api/storage/trash.js';
 import type { PersistentVolume } from '../../api/types/core-v1.js';
@@ -37,7 +37,10 @@ const ASK_TIMEOUT_MS = 15_000;
 export const addLeavingOptions = (command: Command): Command =>
   command
     .option('--allow-data-loss', 'Go on although volume data exists only on that machine')
-    .option('--move-timeout <duration>', 'How long to wait for replicated volumes to move; 0 moves none', MOVE_TIMEOUT);
+    .option(
+      '--move-timeout <duration>',
+      `How long to wait for replicated volumes to move; 0 moves none (default: until they have made no progress for ${MOVE_TIMEOUT})`,
+    );
 
 export const timeoutOf = ({ moveTimeout = MOVE_TIMEOUT }: LeavingFlags): number =>
   durationOf('--move-timeout', moveTimeout);
@@ -87,7 +90,7 @@ export class Departure {
     if (!this.source) return undefined;
     const { client, leaving } = this.source;
     const { context } = this;
-    const deadlineMs = context.clock.monotonicMs() + timeoutOf(this.flags);
+    let deadlineMs = context.clock.monotonicMs() + timeoutOf(this.flags);
     let cordoned: string | undefined;
     try {
       for (let round = 0; ; round++) {
@@ -100,6 +103,8 @@ export class Departure {
             `the machine was not removed, because this data would be lost now:\n${listed(unannounced).trimEnd()}`,
           );
         if (moving.length === 0) return cordoned;
+        if (this.flags.moveTimeout === undefined && (await isAnyAdvancing(client, moving)))
+          deadlineMs = context.clock.monotonicMs() + timeoutOf(this.flags);
         if (context.clock.monotonicMs() >= deadlineMs) throw notMoved(moving);
         if (round === 0) {
           progress(context)(
@@ -115,6 +120,16 @@ export class Departure {
       throw error;
     }
   }
+}
+
+async function isAnyAdvancing(client: Client, volumes: readonly PersistentVolume[]): Promise<boolean> {
+  for (const { spec } of volumes) {
+    const { namespace, name } = spec?.claimRef ?? {};
+    if (namespace === undefined || name === undefined) continue;
+    const claim = await client.get(PERSISTENTVOLUMECLAIMS, namespace, name).catch(unlessGone);
+    if (claim && isCopiedSlowly(claim)) return true;
+  }
+  return false;
 }
 
 const notMoved = (volumes: readonly PersistentVolume[]) =>

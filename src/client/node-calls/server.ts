@@ -6,12 +6,13 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { finished, PassThrough, type Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { ApiError, badRequest, internalError } from '../../api/errors.js';
-import { MAX_JSON_BYTES, type Caller, type NodeMethod } from '../../api/node-calls/method.js';
+import { MAX_JSON_BYTES, type Caller, type NodeDisk, type NodeMethod } from '../../api/node-calls/method.js';
 import type { MethodName } from '../../api/node-calls/methods.js';
 import { methodNamed, methodsAt, type Match, type Values } from '../../api/node-calls/routes.js';
-import type { Clock } from '../../base/clock.js';
+import type { Cancel, Clock } from '../../base/clock.js';
 import { isRecord } from '../../base/is-record.js';
 import { errorText, type Logger } from '../../base/log.js';
+import { ProgressMeter, type Gauge } from '../../base/progress.js';
 import { dispatch, failureOf, NodeCallError, type NodeHandlers } from './calls.js';
 import { ERROR_CODE, fromHeaders, PARAMETERS_LENGTH, readUpTo, toHeaders } from './wire.js';
 
@@ -19,6 +20,7 @@ export interface MethodServerDeps {
   readonly clock: Pick<Clock, 'timer' | 'interval'>;
   readonly log: Logger;
   readonly callerOf: (request: IncomingMessage) => Caller;
+  readonly writeProgress?: (disk: NodeDisk) => Gauge;
 }
 
 /**
@@ -46,7 +48,7 @@ export function methodServer(deps: MethodServerDeps, handlers: NodeHandlers) {
 }
 
 async function answer(
-  { clock, callerOf }: MethodServerDeps,
+  deps: MethodServerDeps,
   handlers: NodeHandlers,
   { name, values }: Match,
   request: IncomingMessage,
@@ -56,11 +58,10 @@ async function answer(
   const closed = new AbortController();
   // Unlike a listener, this also notices a caller that left while it was being authorized.
   finished(response, () => closed.abort());
-  const caller = callerOf(request);
+  const caller = deps.callerOf(request);
   const parameters = { ...(await bodyOf(request, method)), ...fromHeaders(method.headers, request.headers), ...values };
   const data = method.body === 'duplex' ? request : detached(request);
-  const { heartbeatMs } = method.deadline;
-  const cancel = heartbeatMs === undefined ? undefined : clock.interval(heartbeatMs, () => response.write('\n'));
+  const cancel = breakSilence(deps, method, response);
   const result = await dispatch(handlers, name, parameters, { caller, data, signal: closed.signal }).finally(cancel);
 
   const { status = 200, json, stream, headers } = method.result;
@@ -74,6 +75,24 @@ async function answer(
   // The first byte may take long, and the caller must know that it is worth waiting for.
   response.flushHeaders();
   await pipeline(fields['content'] as Readable, response);
+}
+
+/** Tells the caller that a handler is still at work. Status 102 also resets the timeout of earlier releases. */
+function breakSilence(
+  { clock, writeProgress }: MethodServerDeps,
+  { deadline: { heartbeatMs, silenceMs, waitsFor } }: NodeMethod,
+  response: ServerResponse,
+): Cancel | undefined {
+  if (heartbeatMs !== undefined) return clock.interval(heartbeatMs, () => response.write('\n'));
+  if (waitsFor === undefined || !writeProgress) return undefined;
+  const meter = new ProgressMeter(writeProgress(waitsFor));
+  const check = () => {
+    if (response.destroyed) return;
+    if (meter.read()) response.writeProcessing();
+    cancel = clock.timer(silenceMs / 8, check);
+  };
+  let cancel = clock.timer(silenceMs / 8, check);
+  return () => cancel();
 }
 
 /** Reads the parameters in the body, and leaves the data after them. */

@@ -1,9 +1,9 @@
 /** The state of the cluster from which reboots are decided, as of one revision of this peer's replica. */
 import { controllerOf, type KubeObject, type Stored } from '../../api/object.js';
-import { NODES, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
-import { writeLeaseName } from '../../api/storage/claims.js';
+import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
+import { isCopiedSlowly, writeLeaseName } from '../../api/storage/claims.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
-import type { Node, PersistentVolume, Pod } from '../../api/types/core-v1.js';
+import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
 import type { Clock } from '../../base/clock.js';
 import { sealed, TenantWork, type Scan, type TenantWorkDeps } from '../../client/tenant-work.js';
 import type { ObjectReader } from '../../store/object-store.js';
@@ -23,7 +23,11 @@ export interface ClusterState {
   readonly nodes: readonly Stored<Node>[];
   /** Calls `work` for each namespace, with its pods that have not ended. */
   readonly scanPods: <R>(work: (pods: readonly Stored<Pod>[], namespace: string) => readonly R[]) => Scan<R>;
-  readonly volumes: readonly { readonly volume: PersistentVolume; readonly lease: Lease | undefined }[];
+  readonly volumes: readonly {
+    readonly volume: PersistentVolume;
+    readonly lease: Lease | undefined;
+    readonly isCopiedSlowly?: boolean;
+  }[];
   /** Returns the controller of an object, if it is of a built-in kind that replaces pods. */
   readonly controllerOf: (object: KubeObject) => KubeObject | undefined;
 }
@@ -62,6 +66,11 @@ export function readClusterState(deps: ClusterStateDeps): ClusterState {
     return replica.get({ group: 'coordination.k8s.io', resource: 'leases', namespace: 'kube-system', name }) as
       Lease | undefined;
   };
+  const claimOf = ({ spec }: PersistentVolume) => {
+    const { namespace = '', name = '' } = spec?.claimRef ?? {};
+    const { group, resource } = PERSISTENTVOLUMECLAIMS;
+    return replica.get({ group, resource, namespace, name }) as PersistentVolumeClaim | undefined;
+  };
   return {
     nowMs: clock.nowMs(),
     peers: (replica.registry?.peers ?? []).map(({ id, name, witness }) => ({
@@ -74,6 +83,7 @@ export function readClusterState(deps: ClusterStateDeps): ClusterState {
     volumes: replica.list(PERSISTENTVOLUMES).map((volume) => ({
       volume,
       lease: leaseOf(volume),
+      isCopiedSlowly: isCopiedSlowly(claimOf(volume)),
     })),
     controllerOf(object) {
       const owner = controllerOf(object);

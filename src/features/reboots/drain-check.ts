@@ -78,6 +78,17 @@ function volumesWithout(cluster: ClusterState, node: string) {
   return { copies, downtime, boundClaims, heldClaims };
 }
 
+/** Whether the node is still sending the last writes of a volume whose pods have left it. */
+export function isSendingFinalCopy(cluster: ClusterState, node: string): boolean {
+  const slow = cluster.volumes.filter(
+    ({ lease, isCopiedSlowly }) => isCopiedSlowly && lease?.spec?.holderIdentity === node,
+  );
+  if (slow.length === 0 || !isReady(nodeNamed(cluster, node))) return false;
+  const { results } = cluster.scanPods((pods) => pods.filter(({ spec }) => spec?.nodeName === node).flatMap(claimsOf));
+  const used = new Set(results);
+  return slow.some(({ volume }) => !used.has(claimOf(volume)));
+}
+
 export function checkDrain(cluster: ClusterState, node: string): DrainCheck {
   const { nodes, nowMs } = cluster;
   const majority = majorityWithout(cluster, node);

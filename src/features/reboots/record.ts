@@ -34,6 +34,8 @@ export interface Round {
   readonly phase: RebootPhase | RebootOutcome;
   /** When the phase began. */
   readonly sinceMs: number;
+  /** When a final copy was last seen to advance. It may be from an earlier phase. */
+  readonly advancedMs?: number;
   readonly waitingFor: readonly string[];
   /** The pods that were ready on the current machine at the beginning or the end of its drain. */
   readonly readyBefore?: readonly ReadyPod[];

@@ -8,6 +8,8 @@
  * | `rebooting` | runs the command | it is ready in a new boot | `settling` | 15 min, `NotRebooted` or `NotReturned` |
  * | `settling` | is only marked | its pods are ready again | `waiting` or `done` | 10 min, `PodsNotReady` |
  *
+ * The time of `draining` begins again for as long as a final copy advances.
+ *
  * `settling` lasts at least 20 s. A command that fails ends the round at once, as `CommandFailed`; one that is withheld
  * because the cluster can no longer spare the machine ends it after 7 min, as `CannotBeSpared`. A machine that has
  * booted by itself since the request is not rebooted.
@@ -23,7 +25,7 @@ import { nodeNamed, type ClusterState } from './cluster-state.js';
 import { planDrain, type Drain } from './drain.js';
 import { isActive, type Round, type Target } from './record.js';
 import { readyPodsOn, unreadyPodsOn, unrecovered } from './recovery.js';
-import { checkDrain, type DrainCheck } from './drain-check.js';
+import { checkDrain, isSendingFinalCopy, type DrainCheck } from './drain-check.js';
 
 const MINUTE = 60_000;
 /** How long each phase may last, in milliseconds. */
@@ -140,7 +142,9 @@ function draining(round: Round, { node, boot }: Target, observed: Observed): Ste
   const { allowDowntime, readyBefore = [] } = round;
   const elapsedMs = nowMs - round.sinceMs;
   if (machine && machine.boot !== boot) return { round: enter(round, 'rebooting', nowMs) };
-  if (elapsedMs >= LIMITS_MS.draining) {
+  const stalledMs = nowMs - Math.max(round.sinceMs, round.advancedMs ?? 0);
+  if (stalledMs >= MINUTE && isSendingFinalCopy(cluster, node)) return { round: { ...round, advancedMs: nowMs } };
+  if (stalledMs >= LIMITS_MS.draining) {
     const cause = round.waitingFor.join('; ') || 'a majority of the peers';
     const what = `The drain of ${node} was given up after 10 minutes, and the machine was not rebooted`;
     const message = `${what}. It was waiting for ${cause}. Fix that and ${retry(node)}`;
@@ -154,7 +158,7 @@ function draining(round: Round, { node, boot }: Target, observed: Observed): Ste
   ];
   if (obstacles.length > 0) return { round: waits(round, obstacles) };
   const drain = planDrain(cluster, check, { node, elapsedMs, allowDowntime, refusals, readyBefore });
-  const left = [...drain.waitingFor, ...(elapsedMs < COPIES_PATIENCE_MS ? check.copies : [])];
+  const left = [...drain.waitingFor, ...(stalledMs < COPIES_PATIENCE_MS ? check.copies : [])];
   if (left.length > 0) return { round: waits(round, left), drain };
   return { round: enter({ ...round, readyBefore: readyPodsOn(cluster, node, readyBefore) }, 'rebooting', nowMs) };
 }

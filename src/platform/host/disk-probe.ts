@@ -5,6 +5,8 @@ import { dirname, join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
 import { subscription, type Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
+import { watchProgress, type Gauge } from '../../base/progress.js';
+import { diskProgress } from './disk-progress.js';
 
 const PROBE_MS = 30_000;
 const HANG_MS = 15_000;
@@ -31,12 +33,16 @@ async function writeThrough(file: string): Promise<void> {
   }
 }
 
-/** At most one write is in progress, so a hanging disk holds one thread. Stopping does not wait for it. */
+/**
+ * At most one write is in progress, so a hanging disk holds one thread. Stopping does not wait for it. A disk that
+ * completes other writes meanwhile is only slow.
+ */
 export function diskProbe(
   clock: Clock,
   directory: string,
   onChange: (cause: string | undefined) => void,
   write = writeThrough,
+  gauge: Gauge = diskProgress(directory, 'writes'),
 ): Service {
   return subscription('disk-probe', () => {
     let isStopped = false;
@@ -47,7 +53,8 @@ export function diskProbe(
     };
     let cancel = clock.timer(0, () => void probe());
     async function probe(): Promise<void> {
-      cancel = clock.timer(HANG_MS, () => report(`A write to ${directory} has taken more than ${HANG_MS / 1000} s.`));
+      const onHang = () => report(`A write to ${directory} has taken more than ${HANG_MS / 1000} s.`);
+      cancel = watchProgress(clock, { stallMs: HANG_MS, gauge }, onHang).end;
       const failure = await write(join(directory, 'disk-probe')).then(() => undefined, errorText);
       if (isStopped) return;
       cancel();

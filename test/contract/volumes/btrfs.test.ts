@@ -19,7 +19,7 @@ import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { WriterGuard } from '../../../src/platform/host/writer-guard.js';
 import { refusesWrites, unmountBelow } from '../../../src/platform/host/mounts.js';
 import { mountWriters, poolWriters } from '../../../src/platform/host/writers.js';
-import { STALL_MS } from '../../../src/node/volumes/subvolumes/pace.js';
+import { STALL_MS } from '../../../src/base/progress.js';
 import { Snapshots } from '../../../src/node/volumes/replicated/snapshots.js';
 import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
 import { Trash } from '../../../src/node/volumes/trash/trash.js';

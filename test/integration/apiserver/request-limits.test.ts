@@ -1,6 +1,7 @@
 /** What one client can cost the API server, and that it is served exactly what was authorized. Over TLS, through the front thread. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, type TLSSocket } from 'node:tls';
 import {
   CLUSTERROLEBINDINGS,
@@ -20,6 +21,7 @@ const RBAC = 'rbac.authorization.k8s.io';
 const REVIEWS = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews';
 const REVIEW = JSON.stringify({ spec: { resourceAttributes: { verb: 'get', resource: 'pods' } } });
 const MAPS = '/api/v1/namespaces/default/configmaps';
+const TRANSFER_MS = 3_000;
 
 const route = (path: string, fields: Partial<Route>): Route => ({
   methods: ['POST'],
@@ -39,6 +41,15 @@ const extension: PathExtension = {
     route('/own/throws', { deadlineMs: 'none', serve: () => assert.fail('a bug') }),
     route('/own/refused', { body: 'none', serve: () => Promise.reject(new StoreUnavailable('no room', true)) }),
     route('/own/unknown', { body: 'none', serve: () => Promise.reject(new StoreUnavailable('no answer')) }),
+    route('/own/transfer', {
+      body: { maxBytes: 2 ** 30, streamed: true },
+      deadlineMs: TRANSFER_MS,
+      isTransfer: true,
+      async serve({ upload, response }) {
+        await upload.toArray();
+        response.writeHead(200).end('');
+      },
+    }),
     route('/own/upload', {
       body: { maxBytes: 100, streamed: true },
       deadlineMs: 'none',
@@ -148,6 +159,19 @@ describe('requests to the API server', function () {
   it('say on any route whether a write that the store did not answer may have happened', async () => {
     assert.equal(await send('', post('/own/refused', '')), 503);
     assert.equal(await send('', post('/own/unknown', '')), 504);
+  });
+
+  it('go on past the deadline of a transfer while its bytes flow, and end when they stop', async () => {
+    const piece = 'x'.repeat(100_000);
+    const pieces = 40;
+    const answer = send('', post('/own/transfer', piece, pieces * piece.length));
+    for (let sent = 1; sent < pieces; sent++) {
+      // This is the pace of the upload, which takes twice the deadline.
+      await sleep((2 * TRANSFER_MS) / pieces);
+      sockets.at(-1)?.write(piece);
+    }
+    assert.equal(await answer, 200);
+    assert.equal(await send('', post('/own/transfer', piece, 2 * piece.length)), 504);
   });
 
   it('end at the deadline and the body limit of their route', async () => {

@@ -5,6 +5,7 @@ import {
   hasPeers,
   inTurn,
   join,
+  lab,
   MOUNT,
   on,
   ON_CLAIM,
@@ -54,6 +55,16 @@ export const machines: Suite = {
         DataSetAside: [/default\/app/, /dismiss/],
       },
       fix: 'printed skein | grep default/app; printed kubectl',
+    },
+    {
+      when: 'a volume is written faster than its link',
+      provoke: inTurn(
+        COPIED,
+        lab('uplink', 1, 1),
+        `kubectl exec app-0 -- dd if=/dev/urandom of=/data/import bs=1M count=12 conv=fsync`,
+      ),
+      expect: { VolumeCopyTooSlow: [/too slow for its writes/, /accept a larger loss/] },
+      fix: inTurn('printed kubectl', lab('uplink', 1, 0)),
     },
     {
       when: 'an agent is killed',

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import type { Stored } from '../../../src/api/object.js';
-import { LEASES, NODES, PERSISTENTVOLUMES, PODS } from '../../../src/api/resource.js';
+import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../../src/api/resource.js';
 import { BEHIND, COPIES, SKEIN_DRIVER, writeLeaseName } from '../../../src/api/storage/claims.js';
 import { LAST_HOLDER } from '../../../src/api/storage/current-copies.js';
 import type { VolumeSnapshotContent } from '../../../src/api/storage/snapshots.js';
@@ -160,7 +160,7 @@ describe('a machine that leaves', () => {
   });
 
   describe('while its volumes move', () => {
-    function begin(allowDataLoss: boolean) {
+    function begin(allowDataLoss: boolean, timeout: { moveTimeout?: string } = { moveTimeout: '30s' }) {
       const clock = new ManualClock();
       const client = new MemoryClient({ clock, random: seededRandom(1) });
       const cluster = clusterOf(replicated('a,b'), lease('a'));
@@ -176,7 +176,7 @@ describe('a machine that leaves', () => {
       }
       const sink = { write: () => true, once: () => undefined };
       const context = { stdin: Readable.from([]), stdout: sink, stderr: sink, env: {}, homeDir: '', clock };
-      const flags = { allowDataLoss, moveTimeout: '30s' };
+      const flags = { allowDataLoss, ...timeout };
       const departure = new Departure(planDeparture(cluster, LEAVING), { client, leaving: LEAVING }, flags, context);
       const outcome = departure.moveVolumes().catch((error: Error) => error.message);
       const isCordoned = () => client.all(NODES)[0]?.spec?.unschedulable === true;
@@ -202,6 +202,23 @@ describe('a machine that leaves', () => {
       await clock.advance(35_000);
       assert.match((await outcome) ?? '', /not removed, because no other node has received/);
       assert.ok(!isCordoned());
+    });
+
+    it('waits for as long as a slow copy advances, unless it was given a time', async () => {
+      const claim = (reason: string) => ({
+        metadata: { namespace: 'ns', name: 'data' },
+        status: { conditions: [{ type: 'skein.dev/Copied', status: 'False', reason }] },
+      });
+      const patient = begin(false, {});
+      const hurried = begin(false);
+      for (const { client, clock } of [patient, hurried]) {
+        client.seed(PERSISTENTVOLUMECLAIMS, claim('CopyTooSlow'));
+        await clock.advance(1_200_000);
+      }
+      assert.deepEqual([patient.isCordoned(), hurried.isCordoned()], [true, false]);
+      await patient.client.updateStatus(PERSISTENTVOLUMECLAIMS, claim('NoCopyFollows'));
+      await patient.clock.advance(610_000);
+      assert.match((await patient.outcome) ?? '', /not removed, because no other node has received/);
     });
 
     it('accepts no loss that it has not announced', async () => {

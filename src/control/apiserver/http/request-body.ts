@@ -137,13 +137,14 @@ export function recordBody(request: ApiRequest, body: Buffer): void {
 }
 
 /** The body as a stream, for uploads. It fails with 413 past the size limit and with 400 when the client goes away. */
-export function streamBody(request: ApiRequest, maxBytes: number): Readable {
+export function streamBody(request: ApiRequest, maxBytes: number, onRead?: (bytes: number) => void): Readable {
   if (declaresMoreThan(request, maxBytes)) throw tooLarge(maxBytes);
   if (request.destroyed) throw endedEarly();
   let size = 0;
   const limited = new Transform({
     transform(part: Buffer, _encoding, callback) {
       size += part.length;
+      onRead?.(part.length);
       if (size > maxBytes) callback(tooLarge(maxBytes));
       else callback(null, part);
     },

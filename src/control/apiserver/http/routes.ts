@@ -4,6 +4,8 @@
  */
 import { Readable, type Duplex } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
+import { deferred } from '../../../base/deferred.js';
+import { slowestPace, watchProgress } from '../../../base/progress.js';
 import type { Target } from './access.js';
 import { dropBody, closeAfterResponse } from './exchange.js';
 import { requestTimeout, streamBody } from './request-body.js';
@@ -38,6 +40,8 @@ export interface RouteCall {
   readonly body: Buffer;
   /** Empty unless the route takes a streamed body. */
   readonly upload: Readable;
+  /** A transfer reports the bytes of its response here. Those of its upload are counted for it. */
+  readonly advance?: (bytes: number) => void;
   /** Whether the caller is also authorized for this target, or to GET this path. */
   readonly isAllowed: (target: Target | string) => boolean;
 }
@@ -57,6 +61,8 @@ export interface Route {
    * The deadline for the body and the response together; `none` for a response that continues until the client ends it.
    */
   readonly deadlineMs: number | 'none';
+  /** It moves data of any size, so its deadline begins again for as long as it keeps a least pace. */
+  readonly isTransfer?: true;
   /**
    * The response is sent at the client's pace, so the request gives up its seat when it begins. Streamed bodies do so
    * too.
@@ -88,24 +94,28 @@ export const isStreamed = (body: RouteBody): body is Extract<RouteBody, { stream
  */
 export async function runRoute(
   route: Route,
-  call: Omit<RouteCall, 'rest' | 'upload'>,
+  call: Omit<RouteCall, 'rest' | 'upload' | 'advance'>,
   beganMs: number,
   clock: Clock,
 ): Promise<void> {
   const { path, body, deadlineMs } = route;
   const { request, response, url } = call;
   const rest = path.endsWith('*') ? url.pathname.slice(path.length - 1) : '';
-  const upload = isStreamed(body) ? streamBody(request, body.maxBytes) : Readable.from([]);
+  const late = deferred();
+  let watch: ReturnType<typeof watchProgress> | undefined;
+  const advance = (bytes: number) => watch?.advance(bytes);
+  const upload = isStreamed(body) ? streamBody(request, body.maxBytes, advance) : Readable.from([]);
+  const giveUp = () => {
+    closeAfterResponse(response);
+    late.reject(requestTimeout());
+  };
   let cancel: () => void = () => undefined;
-  const deadline = new Promise<never>((_resolve, reject) => {
-    if (deadlineMs === 'none') return;
-    cancel = clock.timer(beganMs + deadlineMs - clock.monotonicMs(), () => {
-      closeAfterResponse(response);
-      reject(requestTimeout());
-    });
-  });
+  if (deadlineMs !== 'none') {
+    if (route.isTransfer) watch = watchProgress(clock, slowestPace(deadlineMs), giveUp);
+    cancel = watch?.end ?? clock.timer(beganMs + deadlineMs - clock.monotonicMs(), giveUp);
+  }
   try {
-    await Promise.race([route.serve({ ...call, rest, upload }), deadline]);
+    await Promise.race([route.serve({ ...call, rest, upload, advance }), late.promise]);
   } finally {
     cancel();
     // A handler that is still reading fails instead of waiting for ever.

@@ -130,11 +130,13 @@ export class DistributionApi implements RegistryHandlers {
     }
   }
 
-  private async send({ request, response }: RouteCall, content: Content): Promise<void> {
+  private async send({ request, response, advance }: RouteCall, content: Content): Promise<void> {
     if (request.method === 'HEAD') return void response.writeHead(200, headersOf(content)).end('');
     const body = await content.open();
     response.writeHead(200, headersOf(content));
-    await pipeline(body, bodyOf(response));
+    const sent = pipeline(body, bodyOf(response));
+    body.on('data', (chunk: Buffer) => advance?.(chunk.length));
+    await sent;
   }
 
   private async listTags(call: RouteCall, { repository }: RegistryPath): Promise<void> {

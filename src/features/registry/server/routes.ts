@@ -38,6 +38,7 @@ export function registryRoutes(handlers: () => Promise<RegistryHandlers>): Route
     basicAuth: true,
     body,
     deadlineMs: 6 * HOUR_MS,
+    isTransfer: true,
     longRunning: true,
     serve: async (call) => (await handlers()).serve(call),
   });

@@ -14,8 +14,6 @@ import { ImageEndpoint, IMPORTED_REPOSITORY, PAUSE_REPOSITORY } from './image-en
 import { ImageStore, type ImageIndex, type StoredImage } from './image-store.js';
 import { imageSpecOf } from './requests.js';
 
-const PULL_TIMEOUT_MS = 2 * 3_600_000;
-
 /** CRI-O leaves the algorithm out. */
 const idOf = ({ id }: CriImage): string => (id.includes(':') ? id : `sha256:${id}`);
 const nameOf = (reference: string): string => fullName(parseReference(reference));
@@ -161,11 +159,8 @@ export class CriImages {
   }
 
   private async pullInto(image: string, auth: object | undefined): Promise<void> {
-    await this.client.call(
-      CRI.pullImage,
-      { image: { image }, auth },
-      { code: 'ERR_IMAGE_PULL', timeoutMs: PULL_TIMEOUT_MS },
-    );
+    // CRI reports no progress. As with Kubernetes, it is the runtime that ends a pull that has stalled.
+    await this.client.call(CRI.pullImage, { image: { image }, auth }, { code: 'ERR_IMAGE_PULL', timeoutMs: 0 });
   }
 
   private async handOver({ id, manifestDigest }: StoredImage): Promise<void> {

@@ -13,5 +13,5 @@ const TIMEOUT_MS = 30 * 60_000;
 export async function shareWithContainers(command: Command, path: string): Promise<void> {
   if (!existsSync('/sys/fs/selinux/enforce')) return;
   const args = ['--recursive', '--no-dereference', '--type=container_file_t', '--range=s0', '--', path];
-  await command.run('chcon', args, { timeoutMs: TIMEOUT_MS });
+  await command.run('chcon', args, { timeoutMs: TIMEOUT_MS, disk: path });
 }

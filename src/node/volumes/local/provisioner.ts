@@ -48,6 +48,7 @@ import {
   isDeletionRecorded,
   isReclaimedByDeletion,
 } from '../../../api/storage/reclaim.js';
+import { DEFAULT_SYNC_SECONDS, leastLossSeconds, MAX_LOSS, MOST_LOSS_SECONDS } from '../../../api/storage/max-loss.js';
 import { trashIdOf } from '../../../api/storage/trash.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
@@ -185,6 +186,7 @@ function check({ spec }: PersistentVolumeClaim): void {
 interface Parameters {
   readonly copies: number;
   readonly syncSeconds: number;
+  readonly maxLossSeconds?: number;
   /** Present if pods wait for a lost machine instead of continuing from a copy. */
   readonly failover?: 'manual';
   /** A plain directory of the machine's disk, for what syncs all the time. */
@@ -198,7 +200,8 @@ const MAX_SYNC_SECONDS = 3_600;
 export function readParameters({ parameters = {} }: StorageClass): Parameters {
   const {
     copies = '0',
-    syncSeconds = '5',
+    syncSeconds = String(DEFAULT_SYNC_SECONDS),
+    maxLossSeconds,
     directory = 'false',
     nfs = 'false',
     failover = 'automatic',
@@ -208,7 +211,7 @@ export function readParameters({ parameters = {} }: StorageClass): Parameters {
   if (unknown !== undefined)
     throw new PoolError(
       'ERR_POOL',
-      `unknown parameter ${unknown}: there are copies, syncSeconds, failover, directory and nfs`,
+      `unknown parameter ${unknown}: there are copies, syncSeconds, maxLossSeconds, failover, directory and nfs`,
     );
   if (failover !== 'automatic' && failover !== 'manual')
     throw new PoolError('ERR_POOL', `the parameter failover must be automatic or manual, not ${failover}`);
@@ -230,10 +233,14 @@ export function readParameters({ parameters = {} }: StorageClass): Parameters {
       'ERR_POOL',
       'there are no copies of plain directories: the parameters copies and directory exclude each other',
     );
+  const interval = read('syncSeconds', syncSeconds, 1, MAX_SYNC_SECONDS);
   return {
     isDirectory,
     copies: read('copies', copies, 0, MAX_COPIES),
-    syncSeconds: read('syncSeconds', syncSeconds, 1, MAX_SYNC_SECONDS),
+    syncSeconds: interval,
+    ...(maxLossSeconds !== undefined && {
+      maxLossSeconds: read(MAX_LOSS, maxLossSeconds, leastLossSeconds(interval), MOST_LOSS_SECONDS),
+    }),
     ...(failover === 'manual' ? { failover } : {}),
   };
 }
@@ -242,13 +249,14 @@ export function volumeFor(
   claim: PersistentVolumeClaim,
   name: string,
   storageClass: Stored<StorageClass>,
-  { copies, syncSeconds, failover, isDirectory }: Parameters,
+  { copies, syncSeconds, maxLossSeconds, failover, isDirectory }: Parameters,
   nodeName: string,
 ): PersistentVolume {
   const { metadata, spec } = claim;
   const { reclaimPolicy = 'Delete', mountOptions } = storageClass;
   const volumeAttributes = {
     ...(copies > 0 ? { copies: String(copies), syncSeconds: String(syncSeconds) } : {}),
+    ...(maxLossSeconds === undefined ? {} : { [MAX_LOSS]: String(maxLossSeconds) }),
     ...(failover ? { failover } : {}),
     ...(isDirectory ? { [DIRECTORY]: 'true' } : {}),
     ...(willBeSharedOverNfs(claim, storageClass) ? { [NFS]: 'true' } : {}),

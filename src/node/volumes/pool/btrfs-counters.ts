@@ -4,7 +4,10 @@ import type { Command } from '../../../platform/host/command.js';
 
 /** Undefined if no btrfs is mounted there. */
 export async function uuidAt(command: Command, mount: string): Promise<string | undefined> {
-  const { stdout } = await command.run('btrfs', ['filesystem', 'show', '--mounted', mount], { timeoutMs: 60_000 });
+  const { stdout } = await command.run('btrfs', ['filesystem', 'show', '--mounted', mount], {
+    timeoutMs: 60_000,
+    disk: mount,
+  });
   return /\buuid: ([0-9a-f-]{36})/.exec(stdout)?.[1];
 }
 

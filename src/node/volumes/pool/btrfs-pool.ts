@@ -167,7 +167,7 @@ export class BtrfsPool implements VolumePool {
   /** Starts a rescan when the kernel has stopped enforcing sizes. It runs in the background. */
   async checkQuotas(): Promise<void> {
     for (const name of this.quotas.keys()) if (!(await this.find(name))) this.quotas.delete(name);
-    const options = { timeoutMs: TIMEOUT_MS };
+    const options = { timeoutMs: TIMEOUT_MS, disk: this.root };
     if (!needsRescan((await this.command.run('btrfs', ['qgroup', 'show', '-f', this.root], options)).stderr)) return;
     const { code, stderr } = await this.command.run('btrfs', ['quota', 'rescan', this.root], options);
     const fields = { path: this.root, ...(code === 0 ? {} : { error: stderr.trim() }) };
@@ -208,7 +208,7 @@ export class BtrfsPool implements VolumePool {
 
   private async btrfs(...args: readonly string[]): Promise<string> {
     try {
-      return await runOrThrow(this.command, 'btrfs', args, { timeoutMs: TIMEOUT_MS });
+      return await runOrThrow(this.command, 'btrfs', args, { timeoutMs: TIMEOUT_MS, disk: this.root });
     } catch (error) {
       const text = errorText(error);
       const full = /No space left|Disk quota exceeded/.test(text);

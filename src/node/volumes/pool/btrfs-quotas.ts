@@ -8,7 +8,7 @@ import { fallBackOn, unlessMissing } from '../../../base/expected-errors.js';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { uuidAt } from './btrfs-counters.js';
 
-const OPTIONS = { timeoutMs: 60_000 };
+const onDiskOf = (path: string) => ({ timeoutMs: 60_000, disk: path });
 /** Beside the volumes' directory: quotas were off before skein. */
 const ENABLED_BY_US = 'quotas-enabled-by-skein';
 /** The deepest level of a btrfs tree. */
@@ -27,15 +27,15 @@ export const areQuotasConsistent = async (sysfs: string): Promise<boolean> =>
 
 /** Returns whether they were off. */
 export async function enableQuotas(command: Command, volumes: string): Promise<boolean> {
-  if ((await command.run('btrfs', ['qgroup', 'show', volumes], OPTIONS)).code === 0) return false;
+  if ((await command.run('btrfs', ['qgroup', 'show', volumes], onDiskOf(volumes))).code === 0) return false;
   await writeFile(join(dirname(volumes), ENABLED_BY_US), '');
-  await runOrThrow(command, 'btrfs', ['quota', 'enable', volumes], OPTIONS);
+  await runOrThrow(command, 'btrfs', ['quota', 'enable', volumes], onDiskOf(volumes));
   return true;
 }
 
 /** Kernels before 6.11 keep the quota group of each deleted subvolume, which makes every write slower in the end. */
 export async function clearStaleGroups(command: Command, path: string): Promise<void> {
-  const btrfs = (...args: string[]) => command.run('btrfs', [...args, path], OPTIONS);
+  const btrfs = (...args: string[]) => command.run('btrfs', [...args, path], onDiskOf(path));
   if ((await btrfs('qgroup', 'clear-stale')).code === 0) return;
   // btrfs-progs before 6.0.1 lack that command. In this order, a subvolume that is created meanwhile keeps its group.
   const groups = await btrfs('qgroup', 'show');
@@ -50,7 +50,7 @@ export async function clearStaleGroups(command: Command, path: string): Promise<
 /** For uninstall: turns quotas off again, unless they were on before. */
 export async function restoreQuotas(command: Command, volumes: string): Promise<void> {
   if (!(await stat(join(dirname(volumes), ENABLED_BY_US)).catch(unlessMissing))) return;
-  await runOrThrow(command, 'btrfs', ['quota', 'disable', dirname(volumes)], OPTIONS);
+  await runOrThrow(command, 'btrfs', ['quota', 'disable', dirname(volumes)], onDiskOf(volumes));
 }
 
 /**

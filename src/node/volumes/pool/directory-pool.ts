@@ -63,7 +63,10 @@ export class DirectoryPool implements VolumePool {
     const path = await this.find(name);
     if (!path) throw new PoolError('ERR_POOL', `there is no volume ${name} on this machine`);
     const { blocks, bavail, bsize, ...rest } = await statfs(path);
-    const text = await runOrThrow(this.command, 'du', ['-sx', '--block-size=1', path], { timeoutMs: COUNT_TIMEOUT_MS });
+    const text = await runOrThrow(this.command, 'du', ['-sx', '--block-size=1', path], {
+      timeoutMs: COUNT_TIMEOUT_MS,
+      disk: path,
+    });
     return {
       usedBytes: Number.parseInt(text, 10),
       capacityBytes: blocks * bsize,

@@ -42,7 +42,10 @@ export class Extents {
   ) {}
 
   async quotas(subvolume: string): Promise<Quotas> {
-    const lines = outputOf(await this.run(['quotas', subvolume], { timeoutMs: 60_000 }), `measure ${subvolume}`);
+    const lines = outputOf(
+      await this.run(['quotas', subvolume], { timeoutMs: 60_000, disk: subvolume }),
+      `measure ${subvolume}`,
+    );
     const [[hex = '', generation] = [], ...rows] = lines.split('\n').map((line) => line.split(' '));
     const [own, ...nested] = rows.map((row) => {
       const [id = 0, referenced = 0, exclusive = 0, limit = 0] = row.map(Number);
@@ -55,7 +58,7 @@ export class Extents {
 
   /** Reads all data of a subvolume from the disk. */
   async isDamaged(subvolume: string, signal: AbortSignal): Promise<boolean> {
-    const result = await this.run(['verify', subvolume], { timeoutMs: 72 * HOUR_MS, signal });
+    const result = await this.run(['verify', subvolume], { timeoutMs: 72 * HOUR_MS, disk: subvolume, signal });
     if (result.code === constants.errno.EIO || result.code === EUCLEAN) return true;
     outputOf(result, `verify ${subvolume}`);
     return false;
@@ -64,7 +67,9 @@ export class Extents {
   /** Frees partly overwritten extents by moving the rest of their data. Returns the bytes that were moved. */
   async reclaim(subvolume: string, maxBytes: number, signal: AbortSignal): Promise<number> {
     const args = ['reclaim', subvolume, dirname(subvolume), String(RECLAIM_BYTES_PER_SECOND), String(maxBytes)];
-    return Number(outputOf(await this.run(args, { timeoutMs: HOUR_MS, signal }), `reclaim space in ${subvolume}`));
+    return Number(
+      outputOf(await this.run(args, { timeoutMs: HOUR_MS, disk: subvolume, signal }), `reclaim space in ${subvolume}`),
+    );
   }
 
   private async run(args: readonly string[], options: CommandOptions): Promise<CommandResult> {

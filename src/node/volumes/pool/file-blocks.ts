@@ -6,7 +6,7 @@ import type { PoolSpace } from './volume-pool.js';
 
 /** ZFS, bcachefs, NILFS and btrfs write every change to a new block, whatever was allocated before. */
 const COPY_ON_WRITE = new Set([0x2fc12fc1, 0xca451a4e, 0x3434, 0x9123683e]);
-const OPTIONS = { timeoutMs: 600_000 };
+const onDiskOf = (file: string) => ({ timeoutMs: 600_000, disk: file });
 const MIN_PIECE_BYTES = 4 * 2 ** 20;
 
 export async function spaceAt(path: string): Promise<Space> {
@@ -49,12 +49,12 @@ export class FileBlocks {
   /** Erases a range. */
   async release(from: number, to: number): Promise<void> {
     if (to > from)
-      await runOrThrow(this.command, 'fallocate', ['--punch-hole', ...range(from, to), this.file], OPTIONS);
+      await runOrThrow(this.command, 'fallocate', ['--punch-hole', ...range(from, to), this.file], onDiskOf(this.file));
   }
 
   private async fallocate(from: number, to: number): Promise<'done' | 'full' | 'unsupported'> {
     const args = ['LC_ALL=C', 'fallocate', ...range(from, to), this.file];
-    const result = await this.command.run('env', args, OPTIONS);
+    const result = await this.command.run('env', args, onDiskOf(this.file));
     if (result.code === 0) return 'done';
     if (/No space left|Disk quota exceeded|File too large/.test(result.stderr)) return 'full';
     if (/not supported|not implemented/.test(result.stderr)) return 'unsupported';

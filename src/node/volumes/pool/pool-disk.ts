@@ -25,9 +25,9 @@ const FIRST_LOOP = 32;
 const LABEL = 'skein';
 
 const runner =
-  (command: Command) =>
+  (command: Command, disk?: string) =>
   async (program: string, ...args: readonly string[]): Promise<string> =>
-    (await runOrThrow(command, program, args, { timeoutMs: TIMEOUT_MS })).trim();
+    (await runOrThrow(command, program, args, { timeoutMs: TIMEOUT_MS, ...(disk !== undefined && { disk }) })).trim();
 
 const btrfsArguments = (options: string, device: string, target: string) =>
   mountArguments('btrfs', parseMountOptions([options]), deviceSource(device), target);
@@ -88,7 +88,7 @@ export async function mountFile(disk: PoolDisk, file: string, bytes: () => Promi
     if (!(await exists(file))) await createFile(disk, file, await bytes());
     await withLoop(command, file, async (device) => {
       // A discard would punch a hole into the file.
-      await runner(command)('mount', ...btrfsArguments('noatime,nodiscard', device, mount));
+      await runner(command, file)('mount', ...btrfsArguments('noatime,nodiscard', device, mount));
     });
     await reserveMetadata(command, mount);
   } catch (error) {
@@ -164,5 +164,5 @@ async function reserveMetadata(command: Command, mount: string): Promise<void> {
   const { stdout } = await command.run('btrfs', ['filesystem', 'df', '--raw', mount]);
   if (!stdout.includes(`Metadata, single: total=${8 * 2 ** 20},`)) return;
   // The filter leaves out the system chunk, which is all but empty.
-  await command.run('btrfs', ['balance', 'start', '-musage=1..100', mount], { timeoutMs: TIMEOUT_MS });
+  await command.run('btrfs', ['balance', 'start', '-musage=1..100', mount], { timeoutMs: TIMEOUT_MS, disk: mount });
 }

@@ -44,8 +44,8 @@ export interface PoolFileOptions {
 }
 
 const MIB = 2 ** 20;
-/** Moving a chunk takes long on a slow disk. */
-const TIMEOUT_MS = 30 * 60_000;
+/** A resize may have to wait for another operation. */
+const STALL_MS = 30 * 60_000;
 /** A sparse file is trimmed when it has this share of its length unused, or this many bytes if that is less. */
 const [MAX_UNUSED_SHARE, MAX_UNUSED_BYTES] = [1 / 8, 2 ** 30];
 /** Smaller gaps stay with a sparse file: what is written there again costs the disk below no new extents. */
@@ -247,7 +247,11 @@ export class PoolFile {
   /** A chunk can move only to room that no chunk takes. Dissolving a half-empty one makes such room. */
   private async dissolveChunk(signal: AbortSignal | undefined): Promise<void> {
     const args = ['balance', 'start', '-dusage=75,limit=1', this.options.mount];
-    await this.deps.command.run('btrfs', args, { timeoutMs: TIMEOUT_MS, ...(signal && { signal }) });
+    await this.deps.command.run('btrfs', args, {
+      timeoutMs: STALL_MS,
+      disk: this.options.mount,
+      ...(signal && { signal }),
+    });
   }
 
   private async tryShrinkTo(bytes: number, signal: AbortSignal | undefined): Promise<boolean> {
@@ -276,14 +280,17 @@ export class PoolFile {
   }
 
   private async btrfs(args: readonly string[], signal: AbortSignal | undefined): Promise<void> {
-    const options = { timeoutMs: TIMEOUT_MS, ...(signal && { signal }) };
+    const options = { timeoutMs: STALL_MS, disk: this.options.mount, ...(signal && { signal }) };
     await runOrThrow(this.deps.command, 'btrfs', [...args, this.options.mount], options);
   }
 
   /** Punches holes where the btrfs is unused. That is no longer possible once the file has owned its blocks. */
   private async trim(): Promise<void> {
     const args = ['--minimum', MIN_TRIM, this.options.mount];
-    const { code, stderr } = await this.deps.command.run('fstrim', args, { timeoutMs: TIMEOUT_MS });
+    const { code, stderr } = await this.deps.command.run('fstrim', args, {
+      timeoutMs: STALL_MS,
+      disk: this.options.mount,
+    });
     if (code !== 0) this.deps.log.warn('failed to trim the volume pool', { error: stderr.trim() });
   }
 

@@ -18,8 +18,6 @@ interface Mount {
   readonly point: string;
 }
 
-const OPTIONS = { timeoutMs: 60_000 };
-
 /** Reads mountinfo(5). */
 function parseMounts(text: string): Mount[] {
   const lines = text.split('\n').map((line) => line.split(' '));
@@ -54,7 +52,7 @@ export async function unmountEverywhere(command: Command, mount: string): Promis
   if (holder !== undefined) throw new PoolError('ERR_POOL', `${holder} has it mounted and must be stopped`);
   // The mounts of subPaths came later, and go first. Not lazily, because that would keep the file system too.
   for (const point of points.reverse()) {
-    await runOrThrow(command, 'umount', ['--', point], OPTIONS);
+    await runOrThrow(command, 'umount', ['--', point], { timeoutMs: 60_000, disk: point });
     await renew(point);
   }
 }

@@ -60,7 +60,7 @@ export class PoolScrubDisk implements ScrubDisk {
     const cancel = () => void this.command.run('btrfs', ['scrub', 'cancel', root]).catch(() => undefined);
     signal.addEventListener('abort', cancel);
     const result = await this.command
-      .run('btrfs', args, { timeoutMs: SCRUB_TIMEOUT_MS, signal })
+      .run('btrfs', args, { timeoutMs: SCRUB_TIMEOUT_MS, disk: root, signal })
       .finally(() => signal.removeEventListener('abort', cancel));
     signal.throwIfAborted();
     if (result.code === 0 || result.code === UNCORRECTABLE) return result.code === 0;

@@ -108,7 +108,11 @@ export class VolumeQuota {
   private async count(path: string, { nested }: Quotas, signal?: AbortSignal): Promise<number> {
     // A nested subvolume looks like another file system.
     const args = [nested.length > 0 ? '-s' : '-sx', '--block-size=1', path];
-    const result = await this.deps.command.run('du', args, { timeoutMs: COUNT_TIMEOUT_MS, ...(signal && { signal }) });
+    const result = await this.deps.command.run('du', args, {
+      timeoutMs: COUNT_TIMEOUT_MS,
+      disk: path,
+      ...(signal && { signal }),
+    });
     // A file that is deleted meanwhile makes du fail, after it has printed the total.
     const bytes = Number.parseInt(result.stdout, 10);
     if (Number.isNaN(bytes)) throw new CommandError('du', args, result);

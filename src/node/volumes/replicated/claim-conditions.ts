@@ -3,17 +3,18 @@ import { rfc3339, type Clock } from '../../../base/clock.js';
 import type { Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
-import { COPIED, FAILED_OVER, nodesOfVolume, POD_CANNOT_FOLLOW } from '../../../api/storage/claims.js';
+import { COPIED, COPY_TOO_SLOW, FAILED_OVER, nodesOfVolume, POD_CANNOT_FOLLOW } from '../../../api/storage/claims.js';
 import type { CopyState } from '../../../api/storage/current-copies.js';
 import { reportsOf } from '../../../api/storage/holder-reports.js';
 import { LEFT_BEHIND, writesSince } from '../../../api/storage/lease-notes.js';
+import { maxLossSecondsOf } from '../../../api/storage/max-loss.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import type { Lister } from '../../../client/informer.js';
 import { settingsOf } from './copy-homes.js';
-import { durationText, shownSeconds } from './lag.js';
+import { durationText, paceOf, shownSeconds, type Lag } from './lag.js';
 import { isUnfenced, silentSinceOf, VOLUME_FENCE_MS } from './lease-plan.js';
 import type { VolumePods } from './volume-pods.js';
 
@@ -43,14 +44,18 @@ export class ClaimConditions {
   ) {}
 
   /** For the writer. */
-  async tellLag(known: Stored<PersistentVolume>, behindMs: number | undefined, mayFailOver: boolean): Promise<void> {
+  async tellLag(known: Stored<PersistentVolume>, lag: Lag, mayFailOver: boolean): Promise<void> {
     const { nodes, users, volumes } = this.deps;
     const volume = volumes.get('', known.metadata.name) ?? known;
     const { syncMs, copies } = settingsOf(volume);
     const reports = reportsOf(volume);
     const others = nodesOfVolume(volume).filter((home) => home !== this.node);
     const sound = others.filter((home) => !reports.get(home)?.fault);
-    const follows = behindMs !== undefined && behindMs < 4 * syncMs + 5_000;
+    const { behindMs } = lag;
+    const receivers = lag.receivers.filter((node) => isReady(nodes.get('', node)) && !reports.get(node)?.fault);
+    const pace = paceOf({ ...lag, receivers }, syncMs, maxLossSecondsOf(volume) * 1000);
+    if (copies > 0 && pace === 'slow') return this.tellTooSlow(volume, behindMs, receivers);
+    const follows = behindMs !== undefined && pace === 'follows';
     // The first copy is about to be listed.
     if (copies === 0 || (follows && others.length === 0)) return;
     if (!follows || sound.length === 0) {
@@ -70,6 +75,15 @@ export class ClaimConditions {
     if (canFollow || (self && users.arePinnedTo(volume, self)))
       return this.set(volume, COPIED, { status: 'True', reason: 'CopyFollows', message });
     return this.set(volume, COPIED, { status: 'False', reason: POD_CANNOT_FOLLOW, message });
+  }
+
+  private tellTooSlow(volume: PersistentVolume, behindMs: number | undefined, to: readonly string[]): Promise<void> {
+    const state =
+      behindMs === undefined
+        ? `its copy is still on the way to ${to.join(', ')}`
+        : `its copy on ${to.join(', ')} is up to ${durationText(shownSeconds(behindMs))} behind`;
+    const message = `written on node ${this.node}, and ${state}`;
+    return this.set(volume, COPIED, { status: 'False', reason: COPY_TOO_SLOW, message });
   }
 
   /** For every holder. The first ready copy speaks for a writer that cannot take back what it said. */
@@ -109,7 +123,8 @@ export class ClaimConditions {
       ...claim,
       status: { ...claim.status, conditions: [...others, { type, status, reason, message, lastTransitionTime }] },
     });
-    if (status === (before?.status ?? 'True')) return;
+    const becameSlow = reason === COPY_TOO_SLOW && before?.reason !== reason;
+    if (status === (before?.status ?? 'True') && !becameSlow) return;
     const object = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...claim };
     events.event(object, status === 'True' ? 'Normal' : 'Warning', reason, message);
   }

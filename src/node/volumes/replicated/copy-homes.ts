@@ -4,6 +4,7 @@ import type { Stored } from '../../../api/object.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { annotationOf, BEHIND, COPIES, nodesOfVolume } from '../../../api/storage/claims.js';
 import { reportsOf } from '../../../api/storage/holder-reports.js';
+import { maxLossSecondsOf } from '../../../api/storage/max-loss.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import { takesVolumeCopies } from '../../../api/workers/nodes.js';
 import type { Client } from '../../../client/client.js';
@@ -39,6 +40,11 @@ export function settingsOf({ spec }: PersistentVolume): {
   const { copies, syncSeconds, failover } = spec?.csi?.volumeAttributes ?? {};
   return { copies: Number(copies ?? 0), syncMs: Number(syncSeconds ?? 5) * 1000, isManual: failover === 'manual' };
 }
+
+export const behindOf = (volume: PersistentVolume): string[] => annotationOf(volume, BEHIND)?.split(',') ?? [];
+
+export const hasRecentCopy = ({ object, tracker }: Original, node: string, nowMs: number): boolean =>
+  tracker.isRecent(node, maxLossSecondsOf(object) * 1000, nowMs);
 
 /** Whether a machine says that it has lost its copy, whatever has arrived there. */
 export const lacksCopy = ({ object }: Original, node: string): boolean =>
@@ -93,9 +99,23 @@ export class CopyHomes {
     const others = this.othersOf({ object });
     const kept = others.filter((home) => takesVolumeCopies(this.deps.nodes.get('', home)));
     if (kept.length === others.length || !(await isHere(volume))) return;
-    const behind = annotationOf(object, BEHIND)?.split(',') ?? [];
+    const behind = behindOf(object);
     const current = kept.filter((home) => !behind.includes(home));
     await this.note(object, kept, current);
+  }
+
+  /** A round notes its outcome only at its end, which a slow link or disk can put off for hours. */
+  async noteOverdue(original: Original, awaiting: readonly string[]): Promise<void> {
+    const { client, clock } = this.deps;
+    const { name, resourceVersion } = original.object.metadata;
+    const behind = behindOf(original.object);
+    const overdue = nodesOfVolume(original.object).filter(
+      (home) =>
+        awaiting.includes(home) && !behind.includes(home) && !hasRecentCopy(original, home, clock.monotonicMs()),
+    );
+    if (overdue.length === 0) return;
+    const annotations = { [BEHIND]: [...behind, ...overdue].sort().join() };
+    await client.patch(PERSISTENTVOLUMES, '', name, 'merge', { metadata: { resourceVersion, annotations } });
   }
 
   async note(volume: Stored<PersistentVolume>, others: readonly string[], reached: readonly string[]): Promise<void> {

@@ -8,7 +8,7 @@ import type { Stored } from '../../../api/object.js';
 import { isShuttingDown } from '../../../api/skein/maintenance.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Lister } from '../../../client/informer.js';
-import { lacksCopy, settingsOf, type CopyHomes, type Original } from './copy-homes.js';
+import { behindOf, hasRecentCopy, lacksCopy, settingsOf, type CopyHomes, type Original } from './copy-homes.js';
 import { copiesAfter, lastCopiesAfter, type CopyPlan } from './copy-plan.js';
 import { RECHECK_MS, type CopySender } from './copy-sender.js';
 import type { FinalCopies } from './final-copies.js';
@@ -165,7 +165,7 @@ export class CopyRounds {
     const isAnyWaiting = () => !isLast && sender.free(members, homes.plan(members).targets).length > 0;
     const onArrived = (target: string) => members.forEach((one) => this.noteCopy(one, target, began));
     const { reached, bytes } = await sender.send(
-      { parts, isNew: true, isAnyWaiting, onArrived },
+      { parts, takenMs: began, isNew: true, isAnyWaiting, onArrived },
       maySend ? targets : [],
     );
     // If this pool is at fault, the copies stay current as after a power cut. Otherwise the volume could not fail over.
@@ -181,8 +181,10 @@ export class CopyRounds {
       const { state, number } = part;
       state.quiet = isQuiet ? { number, targets: reached, takenAtMs, askedMs: began } : undefined;
       if (reached.length === 0) state.nextMs = Math.min(state.nextMs, clock.monotonicMs() + RETRY_MS);
+      const arrived = reached.length > 0 ? reached : following;
+      const recent = arrived.filter((target) => hasRecentCopy(part, target, clock.monotonicMs()));
       // Where the copies are is for the next holder to say.
-      if (isHolder()) await homes.note(state.object, others, isLast || reached.length > 0 ? reached : following);
+      if (isHolder()) await homes.note(state.object, others, isLast ? reached : recent);
       if (leaving.includes(state) && reached.length === 0 && others.length > 0) this.deps.finals.owe(part);
     });
     await Promise.allSettled(notes);
@@ -214,6 +216,7 @@ export class CopyRounds {
       const { quiet } = one;
       if (!quiet) return false;
       if (targets.some((target) => !quiet.targets.includes(target) || lacksCopy(one, target))) return false;
+      if (behindOf(one.object).some((node) => targets.includes(node))) return false;
       if (await snapshots.hasChanged(one.volume, quiet.number)) return false;
       if (now - quiet.askedMs < RECHECK_MS) continue;
       if (!(await this.deps.sender.allHave({ volume: one.volume, number: quiet.number }, quiet.targets))) return false;

@@ -1,6 +1,6 @@
 /**
  * Sends snapshots to other machines, each as a delta from the newest one that both have. A machine is sent one snapshot
- * of a volume at a time.
+ * of a volume at a time. A transfer has no deadline: the call ends it when it stalls.
  */
 import { withTimeout, type Clock } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
@@ -11,7 +11,6 @@ import type { Lister } from '../../../client/informer.js';
 import type { CopyTracker } from './copy-tracker.js';
 import { isAwayFor } from './copy-plan.js';
 import type { Member, SnapshotSet } from './groups.js';
-import { TRANSFER_MS } from '../subvolumes/pace.js';
 import { commonNumber, compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';
 import type { SnapshotStore } from './replica-disk.js';
 import { isNoRoom, isRefused, type CopyTransport } from './transfer.js';
@@ -33,6 +32,8 @@ interface Part extends Member {
 interface Shipment {
   /** Snapshots of one instant. A machine has all of them, or none. */
   readonly parts: readonly Part[];
+  /** The snapshots have all that was written until then, by the monotonic clock. */
+  readonly takenMs: number;
   /** The snapshot was just taken, so anything that another machine has under its number is different data. */
   readonly isNew: boolean;
   /** This machine has only a copy itself, so another machine's snapshot with a higher number is newer. */
@@ -100,6 +101,11 @@ export class CopySender {
     });
   }
 
+  /** The machines to which a snapshot of the volume is on its way. */
+  targetsOf(volume: string): string[] {
+    return this.of(volume).map(({ target }) => target);
+  }
+
   /** Snapshots of the volume that are being read. */
   inUse(volume: string): SnapshotNumber[] {
     return this.of(volume).flatMap(({ number, base }) => (base ? [number, base] : [number]));
@@ -114,7 +120,7 @@ export class CopySender {
     targets: readonly string[],
   ): Promise<{ readonly reached: readonly string[]; readonly bytes: number }> {
     const { clock, log } = this.deps;
-    const { parts, isAnyWaiting, onArrived } = shipment;
+    const { parts, takenMs, isAnyWaiting, onArrived } = shipment;
     const sent = new Map<string, number>();
     const enough = deferred();
     const all = targets.map(async (target) => {
@@ -122,10 +128,8 @@ export class CopySender {
       const sendings = parts.map(({ volume, number }) => ({ volume, number, target, abort }));
       for (const one of sendings) this.sending.add(one);
       try {
-        const send = (late: AbortSignal) =>
-          this.sendAll(sendings, shipment, AbortSignal.any([this.stopped, abort.signal, late]));
-        sent.set(target, await withTimeout(this.deps.clock, TRANSFER_MS, send));
-        for (const { tracker, number } of parts) tracker.arrived(target, number, clock.monotonicMs());
+        sent.set(target, await this.sendAll(sendings, shipment, AbortSignal.any([this.stopped, abort.signal])));
+        for (const { tracker, number } of parts) tracker.arrived(target, number, takenMs);
         onArrived?.(target);
         if (sent.size < targets.length) clock.timer(OTHERS_MS, () => enough.resolve());
       } catch (error) {

@@ -2,21 +2,31 @@
  * What the machine that has a volume knows of its copies: what arrived where, and who takes none. Times are monotonic.
  */
 import { REPLACE_MS, type Refusals } from './copy-plan.js';
+import { beyond, VOLUME_FENCE_MS } from './lease-plan.js';
 import { newestOf, oldestOf, type SnapshotNumber } from './snapshot-number.js';
 
-/** A copy that is overdue by this many milliseconds does not replace the volume automatically. */
-export const OUTDATED_MS = 60_000;
+/** Writers go on for this long after the last renewal, which may not know of the last two seconds. */
+const BEYOND_LEASE_MS = VOLUME_FENCE_MS + 2_000;
+/** A Lease may go this long without a write if its least snapshot has only advanced: see `changeOf`. */
+const UNWRITTEN_MS = 9_000;
+
+/** Whether a failover to a copy of this age could lose more than `maxLossMs` of writes. */
+const isTooOld = (ageMs: number, maxLossMs: number): boolean => ageMs >= maxLossMs - BEYOND_LEASE_MS;
 
 export class CopyTracker {
-  private readonly copies = new Map<string, { readonly number: SnapshotNumber; readonly atMs: number }>();
+  private readonly copies = new Map<string, { readonly number: SnapshotNumber; readonly takenMs: number }>();
   /** The machines that copies fail to reach, and since when; the most recent failure is last. */
   private readonly failing = new Map<string, { readonly sinceMs: number; readonly nextMs: number }>();
 
+  /** @param sinceMs the copies that the Lease allows to take over have all that was written until then. */
   constructor(private readonly sinceMs: number) {}
 
-  /** Also called when the snapshot arrived earlier and is found to be still up to date. */
-  arrived(node: string, number: SnapshotNumber, nowMs: number): void {
-    this.copies.set(node, { number, atMs: nowMs });
+  /**
+   * A copy is as old as its snapshot, however late that arrived.
+   * @param takenMs when the snapshot was taken, or last found to be up to date.
+   */
+  arrived(node: string, number: SnapshotNumber, takenMs: number): void {
+    this.copies.set(node, { number, takenMs });
     this.failing.delete(node);
   }
 
@@ -44,21 +54,29 @@ export class CopyTracker {
     return this.copies.has(node) && !this.failing.has(node);
   }
 
+  /** Whether the machine has a copy that is recent enough to take over. */
+  isRecent(node: string, maxLossMs: number, nowMs: number): boolean {
+    return !isTooOld(nowMs - (this.copies.get(node)?.takenMs ?? this.sinceMs), maxLossMs);
+  }
+
   refusals(nowMs: number): Refusals {
     const lasting = [...this.failing].filter(([, { sinceMs }]) => nowMs - sinceMs >= REPLACE_MS);
     return { all: [...this.failing.keys()], lasting: lasting.map(([node]) => node) };
   }
 
   /**
-   * Returns the oldest snapshot from which another machine may take over, or one that no machine has if all copies are
-   * outdated. Returns undefined if it is too early to know.
+   * Returns the oldest snapshot from which another machine may take over without losing more than `maxLossMs` of
+   * writes, or one that no machine has if all copies are outdated. Returns undefined if it is too early to know.
    */
-  least(term: number, syncMs: number, nowMs: number): SnapshotNumber | undefined {
-    const isRecent = (atMs: number) => nowMs - atMs < syncMs + OUTDATED_MS;
-    const recent = [...this.copies.values()].filter(({ atMs }) => isRecent(atMs));
+  least(term: number, maxLossMs: number, nowMs: number): SnapshotNumber | undefined {
+    const recentAt = (atMs: number) =>
+      [...this.copies.values()]
+        .filter(({ takenMs }) => !isTooOld(atMs - takenMs, maxLossMs))
+        .map(({ number }) => number);
     return (
-      oldestOf(recent.map(({ number }) => number)) ??
-      (isRecent(this.sinceMs) ? undefined : { term: term + 1, count: 0 })
+      oldestOf(recentAt(nowMs + UNWRITTEN_MS)) ??
+      newestOf(recentAt(nowMs)) ??
+      (isTooOld(nowMs - this.sinceMs, maxLossMs) ? beyond(term) : undefined)
     );
   }
 }

@@ -124,7 +124,9 @@ export class FinalCopies {
       const missing = asksAll ? free() : waiting();
       const isCopy =
         missing.length > 0 && (await Promise.all(group.map(({ volume }) => isHere(volume)))).includes(false);
-      const shipment = { parts: group, isNew: false, isCopy, isAnyWaiting: () => waiting().length > 0 };
+      const isAnyWaiting = () => waiting().length > 0;
+      // Nothing was written after a final snapshot.
+      const shipment = { parts: group, takenMs: clock.monotonicMs(), isNew: false, isCopy, isAnyWaiting };
       const { reached } = await this.sender.send(shipment, missing);
       const having = plan.targets.filter(has);
       for (const one of group) {

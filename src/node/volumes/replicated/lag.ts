@@ -9,6 +9,28 @@ export interface LastCopy {
   readonly tookMs: number;
 }
 
+export interface Lag {
+  /** Undefined while this agent has made no copy. */
+  readonly behindMs: number | undefined;
+  /** For how long this agent has held the volume. */
+  readonly heldMs: number;
+  /** The machines at which copies arrive, however late. */
+  readonly receivers: readonly string[];
+}
+
+/** `slow`: copies advance, but so late that none may take over, or soon will. `stopped`: they do not advance. */
+export type Pace = 'follows' | 'slow' | 'stopped';
+
+/** The share of the allowed delay from which a claim warns: 27 s by default. */
+const WARNING_SHARE = 0.4;
+
+export function paceOf({ behindMs, heldMs, receivers }: Lag, syncMs: number, maxLossMs: number): Pace {
+  const warningMs = syncMs + WARNING_SHARE * (maxLossMs - syncMs);
+  if (receivers.length > 0 && (behindMs ?? heldMs) >= warningMs) return 'slow';
+  const lateMs = receivers.length > 0 ? warningMs : Math.min(warningMs, 4 * syncMs + 5_000);
+  return behindMs !== undefined && behindMs < lateMs ? 'follows' : 'stopped';
+}
+
 const STEPS_S = [10, 20, 30, 60, 120, 300, 600, 1_800, 3_600, 21_600, 86_400];
 
 /** The most until the next copy is there, which is late when it is later than ever. */

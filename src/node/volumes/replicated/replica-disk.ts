@@ -5,7 +5,9 @@ import { mkdir, open, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import type { Gauge } from '../../../base/progress.js';
 import type { Command } from '../../../platform/host/command.js';
+import { diskProgress } from '../../../platform/host/disk-progress.js';
 import { refusesWrites } from '../../../platform/host/mounts.js';
 import { loadingNameOf } from '../archives/volume-archives.js';
 import { areQuotasConsistent } from '../pool/btrfs-quotas.js';
@@ -42,6 +44,8 @@ export interface ReplicaDisk {
   isReadOnly(): Promise<boolean>;
   /** Throws if the pool cannot be read. With `writes`, it waits until all pending writes have succeeded or failed. */
   probe(writes: boolean): Promise<void>;
+  /** Counts the writes that the pool's disk completes. */
+  writeProgress(): Gauge;
   lineageOf(volume: string): Promise<Lineage>;
   /** Atomic and durable. */
   saveLineage(volume: string, lineage: Lineage): Promise<void>;
@@ -139,6 +143,10 @@ export class PoolReplicaDisk implements ReplicaDisk {
     if (writes) await command.run('sync', ['-f', pool.mount], { timeoutMs: PROBE_MS }).catch(note);
     // A frozen file system has nothing to sync. This waits for write access, and then fails without a write.
     await command.run('rmdir', [join(pool.mount, '.skein-never-created')], { timeoutMs: PROBE_MS }).catch(note);
+  }
+
+  writeProgress(): Gauge {
+    return diskProgress(this.deps.pool.mount, 'writes');
   }
 
   async lineageOf(volume: string): Promise<Lineage> {

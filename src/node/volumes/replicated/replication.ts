@@ -155,7 +155,7 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
       isPoolFailing: () => health.isFailing(),
       staysInUse: (volume) => users.of(volume).some(({ metadata }) => !metadata.deletionTimestamp),
       suitsPods: (volume, other) => users.suit(volume, other),
-      onLag: (volume, behindMs) => conditions.tellLag(volume, behindMs, (registeredPeers()?.length ?? Infinity) > 2),
+      onLag: (volume, lag) => conditions.tellLag(volume, lag, (registeredPeers()?.length ?? Infinity) > 2),
     },
     node,
   );

@@ -9,7 +9,15 @@ import { errorText } from '../../../base/log.js';
 import type { Labels, Metrics } from '../../../base/metrics.js';
 import type { Stored } from '../../../api/object.js';
 import { isSharedOverNfs, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
-import { COPIED_AT, copiedAtOf, copiedAtText, GROUP, UNCHANGED } from '../../../api/storage/lease-notes.js';
+import {
+  COPIED_AT,
+  copiedAtOf,
+  copiedAtText,
+  GROUP,
+  isUnchanged,
+  UNCHANGED,
+} from '../../../api/storage/lease-notes.js';
+import { maxLossSecondsOf } from '../../../api/storage/max-loss.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
 import type { PersistentVolume } from '../../../api/types/core-v1.js';
 import { CopyHomes, settingsOf, type CopyHomesDeps } from './copy-homes.js';
@@ -19,7 +27,7 @@ import { CopyTracker } from './copy-tracker.js';
 import { mayBeCutShort, type DepartureDeps } from './departures.js';
 import { FinalCopies, type FinalCopiesDeps } from './final-copies.js';
 import { siblingsOf, takenSibling } from './groups.js';
-import { mostBehindMs } from './lag.js';
+import { mostBehindMs, type Lag } from './lag.js';
 import { beyond, isOpen, lastHolderOf } from './lease-plan.js';
 import type { SnapshotNumber } from './snapshot-number.js';
 import { StaleSnapshots, type StaleSnapshotsDeps, type Suspect } from './stale-snapshots.js';
@@ -39,8 +47,8 @@ export interface ReplicatorDeps extends PartsDeps, StaleSnapshotsDeps {
   readonly staysInUse?: (volume: PersistentVolume) => boolean;
   /** Whether the pool completes no writes now, so that the copies fall no further behind. */
   readonly isStalled?: () => boolean;
-  /** Told again and again how far behind the copies may be, in milliseconds; undefined while there is none. */
-  readonly onLag: (volume: Stored<PersistentVolume>, behindMs: number | undefined) => Promise<void>;
+  /** Told again and again how far behind the copies may be. */
+  readonly onLag: (volume: Stored<PersistentVolume>, lag: Lag) => Promise<void>;
 }
 
 /** `no-machine`: none can take a copy now. `refused`: those that could have accepted none for a long time. */
@@ -227,10 +235,23 @@ export class Replicator implements Service {
       else {
         const group = leases.groupOf(volume).volumes;
         const times = { sinceMs: now, nextMs: now, pausedUntilMs: now };
-        const copies = { tracker: new CopyTracker(now), instants: new Map(), copied: undefined, quiet: undefined };
+        const copies = {
+          tracker: new CopyTracker(now - this.inheritedAgeMs(volume)),
+          instants: new Map(),
+          copied: undefined,
+          quiet: undefined,
+        };
         this.held.set(volume, { volume, object, term, group, telling: false, ...times, ...copies });
       }
     }
+  }
+
+  /** The age of the oldest copy that an earlier agent has made. A restart must not make it young again. */
+  private inheritedAgeMs(volume: string): number {
+    const lease = this.deps.leases.leaseOf(volume);
+    if (isUnchanged(lease)) return 0;
+    const nowMs = this.deps.clock.nowMs();
+    return Math.max(0, ...[...copiedAtOf(lease).values()].map((atMs) => nowMs - atMs));
   }
 
   /** A group outlives its pod until a round has copied that pod's last writes. */
@@ -324,7 +345,7 @@ export class Replicator implements Service {
     const { volume, object, term, tracker, copied } = state;
     const [now, { syncMs, isManual }] = [clock.monotonicMs(), settingsOf(object)];
     if (leases.groupOf(volume).volumes.join() !== state.group.join()) return;
-    const least = tracker.least(term, syncMs, now);
+    const least = tracker.least(term, maxLossSecondsOf(object) * 1000, now);
     if (isManual || mayBeCutShort(this.deps, this.node, object)) leases.setMinSnapshot(volume, beyond(term));
     else if (least && !isStalled?.()) leases.setMinSnapshot(volume, least);
     void this.tell(state);
@@ -345,12 +366,18 @@ export class Replicator implements Service {
   }
 
   private async tell(state: Held): Promise<void> {
-    const { object, copied, sinceMs } = state;
+    const { volume, object, copied, sinceMs, tracker } = state;
     const now = this.deps.clock.monotonicMs();
     if (state.telling || (!copied && now - sinceMs < FIRST_COPY_MS)) return;
     state.telling = true;
     try {
-      await this.deps.onLag(object, copied && mostBehindMs(copied, settingsOf(object).syncMs, now));
+      const failing = tracker.refusals(now).all;
+      const sentTo = this.sender.targetsOf(volume).filter((node) => !failing.includes(node));
+      const following = nodesOfVolume(object).filter((node) => tracker.follows(node));
+      const receivers = this.deps.isStalled?.() ? [] : [...new Set([...following, ...sentTo])].sort();
+      const behindMs = copied && mostBehindMs(copied, settingsOf(object).syncMs, now);
+      await this.deps.onLag(object, { behindMs, heldMs: now - sinceMs, receivers });
+      if (this.busy.has(volume) && this.deps.leases.isRenewed(volume)) await this.homes.noteOverdue(state, receivers);
     } catch (error) {
       this.deps.log.debug('failed to update the replication lag of a claim', { error: errorText(error) });
     } finally {

@@ -1,11 +1,11 @@
 /**
  * Runs `btrfs receive`, as far as the sender is trusted. The caller deletes what a failure leaves.
  *
- * | sender | the stream may read | its own UUID | must make progress within | must end within |
+ * | sender | the stream may read | its own UUID | must make progress within | and |
  * |---|---|---|---|---|
- * | `peer` | anything | stays | no limit | no limit |
- * | `worker` | the snapshots of its volume | stays, unless another volume has it | 2 min | 6 h |
- * | `linked` cluster | the one base, whichever it names | is replaced | 10 min | four times its volume's bytes |
+ * | `peer` | anything | stays | no limit | |
+ * | `worker` | the snapshots of its volume | stays, unless another volume has it | 2 min | keep the pace of `pace.ts` |
+ * | `linked` cluster | the one base, whichever it names | is replaced | 10 min | end within four times its volume's bytes |
  *
  * A worker's UUID stays because any machine of the volume may later send a difference from that snapshot, and names it
  * by this UUID.
@@ -20,10 +20,11 @@ import { basename, dirname, join } from 'node:path';
 import { Transform, type Readable } from 'node:stream';
 import { callbackify } from 'node:util';
 import type { Cancel, Clock } from '../../../base/clock.js';
+import { STALL_MS, watchedStream } from '../../../base/progress.js';
 import { nativeScript } from '../../../platform/host/native.js';
 import { feed } from '../feed.js';
 import { PoolError, type PoolSpace } from '../pool/volume-pool.js';
-import { paced, STALL_MS, TRANSFER_MS } from './pace.js';
+import { paced } from './pace.js';
 import { checkedStream, pinnedTo, pinnedToVolume, type Pins } from './send-stream.js';
 
 const MIB = 2 ** 20;
@@ -96,11 +97,12 @@ export class Receiver {
       while (!checked.destroyed && !existsSync(path)) await clock.sleep(CREATION_POLL_MS);
       if (!checked.destroyed) await this.btrfs('qgroup', 'limit', String(quotaOfCopy(bytes)), path);
     });
-    const [stallMs, totalMs] = sender.trust === 'linked' ? [LINKED_STALL_MS, Infinity] : [STALL_MS, TRANSFER_MS];
+    const stallMs = sender.trust === 'linked' ? LINKED_STALL_MS : STALL_MS;
     // A complete stream can still make btrfs wait for ever, at a named pipe.
     const stuck = new AbortController();
     let cancel: Cancel | undefined;
-    const pace = paced(clock, stallMs, totalMs).once('end', () => {
+    const pace = sender.trust === 'linked' ? watchedStream(clock, { stallMs }) : paced(clock);
+    pace.once('end', () => {
       cancel = clock.timer(stallMs, () => stuck.abort(new Error('btrfs receive does not end')));
     });
     const script = ['sh', '-c', nativeScript('shell/confined-receive.sh'), 'sh', dirname(path), mountPoint];

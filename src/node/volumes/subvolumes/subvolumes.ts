@@ -9,7 +9,7 @@ import { dirname } from 'node:path';
 import { PassThrough, pipeline, Transform, type Readable } from 'node:stream';
 import { callbackify } from 'node:util';
 import { deferred } from '../../../base/deferred.js';
-import { runOrThrow, type Command } from '../../../platform/host/command.js';
+import { runOrThrow, type Command, type CommandOptions } from '../../../platform/host/command.js';
 import { clearStaleGroups } from '../pool/btrfs-quotas.js';
 import { writeBack } from '../write-back.js';
 import { fixedSpace } from '../pool/file-blocks.js';
@@ -18,7 +18,6 @@ import { IdlePool } from './idle-pool.js';
 import { Receiver, type Sender } from './receiver.js';
 import { isEmptyStream } from './send-stream.js';
 
-const OPTIONS = { timeoutMs: 60_000 };
 const SWEEP_EVERY = 100;
 const MAX_EMPTY_BYTES = 1024;
 const UUID_LENGTH = 36;
@@ -28,6 +27,7 @@ const SMALL_BYTES = 8 * 2 ** 20;
 export class Subvolumes {
   private readonly receiver: Receiver;
   private readonly idle: IdlePool;
+  private readonly options: CommandOptions;
   private deleted = 0;
 
   /** @param root is where the btrfs is mounted. */
@@ -37,6 +37,7 @@ export class Subvolumes {
     room: PoolSpace = fixedSpace(root),
   ) {
     this.receiver = new Receiver((...args) => this.btrfs(...args), root, room);
+    this.options = { timeoutMs: 60_000, disk: root };
     this.idle = new IdlePool(command, root);
   }
 
@@ -129,7 +130,7 @@ export class Subvolumes {
 
   /** The room that a snapshot takes, shared or not. Undefined while btrfs warns that its counts are wrong. */
   async bytesOf(path: string): Promise<number | undefined> {
-    const { stdout, stderr } = await this.command.run('btrfs', ['qgroup', 'show', '-f', '--raw', path], OPTIONS);
+    const { stdout, stderr } = await this.command.run('btrfs', ['qgroup', 'show', '-f', '--raw', path], this.options);
     const referenced = /^0\/\d+ +(\d+)/m.exec(stdout)?.[1];
     return referenced === undefined || stderr !== '' ? undefined : Number(referenced);
   }
@@ -158,6 +159,6 @@ export class Subvolumes {
   }
 
   private btrfs(...args: readonly string[]): Promise<string> {
-    return runOrThrow(this.command, 'btrfs', args, OPTIONS);
+    return runOrThrow(this.command, 'btrfs', args, this.options);
   }
 }

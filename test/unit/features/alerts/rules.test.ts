@@ -5,6 +5,7 @@ import {
   EVENTS,
   INGRESSES,
   JOBS,
+  LEASES,
   NAMESPACES,
   NODES,
   PERSISTENTVOLUMECLAIMS,
@@ -98,6 +99,19 @@ describe('the rules of alerts', function () {
     assert.deepEqual(await stage.pass(10_000), [['firing VolumeWithoutCopy data']]);
     volume('');
     assert.deepEqual(await stage.pass(6 * MINUTE_MS), [['resolved VolumeWithoutCopy data']]);
+  });
+
+  it('report a volume that is written faster than it is copied, and not as one whose machines are away', async () => {
+    const conditions = [{ type: 'skein.dev/Copied', status: 'False', reason: 'CopyTooSlow', message: 'late' }];
+    const metadata = { namespace: 'shop', name: 'data', uid: 'claim' };
+    stage.add(PERSISTENTVOLUMECLAIMS, 'shop', 'data', { metadata, status: { phase: 'Bound', conditions } });
+    stage.add(LEASES, 'kube-system', 'volume-v', { spec: { holderIdentity: 'a' } });
+    stage.add(PERSISTENTVOLUMES, '', 'v', {
+      metadata: { name: 'v', annotations: { [COPIES]: 'a,b', [BEHIND]: 'b' } },
+      spec: { csi: { driver: SKEIN_DRIVER }, claimRef: metadata },
+      status: { phase: 'Bound' },
+    });
+    assert.deepEqual(await stage.pass(6 * MINUTE_MS), [['firing VolumeCopyTooSlow data']]);
   });
 
   it('report a volume without a copy only while the cluster has a second machine', async () => {

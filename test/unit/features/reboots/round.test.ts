@@ -67,6 +67,18 @@ describe('the state machine of a round of reboots', () => {
     assert.deepEqual(next(lost.round), { round: lost.round });
   });
 
+  it('drains for as long as a final copy advances, but not for a volume that is still written', () => {
+    const volumes = [{ ...volume('a', { copies: 'a,b', behind: 'b' }), isCopiedSlowly: true }];
+    const waited = next(round('draining'), { nodes: CORDONED, volumes, ...after(50) }).round;
+    assert.equal(waited.phase, 'draining');
+    const stalled = [volume('a', { copies: 'a,b', behind: 'b' })];
+    assert.equal(next(waited, { nodes: CORDONED, volumes: stalled, ...after(59) }).round.phase, 'draining');
+    const failed = ['failed', 'DrainBlocked'];
+    assert.deepEqual(outcome(next(waited, { nodes: CORDONED, volumes: stalled, ...after(60) })), failed);
+    const pods = [pod('db', 'a', 'StatefulSet/db', { claim: 'data' })];
+    assert.deepEqual(outcome(next(round('draining'), { nodes: CORDONED, volumes, pods, ...after(10) })), failed);
+  });
+
   it('gives a machine time if the coordinator has only just started', () => {
     assert.deepEqual(outcome(next(round('rebooting'), { ...GONE, ...after(600) }, { machine: undefined })), [
       'rebooting',

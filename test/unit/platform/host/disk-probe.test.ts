@@ -16,6 +16,7 @@ describe('the disk probe', () => {
       '/data',
       (cause) => void reports.push(cause),
       () => new Promise((resolve) => writes.push(resolve)),
+      () => 0,
     );
     await probe.start();
     await clock.advance(300_000);
@@ -25,6 +26,24 @@ describe('the disk probe', () => {
     await clock.advance(31_000);
     await probe.stop();
     assert.deepEqual([writes.length, reports, clock.pending], [2, [undefined], 0]);
+  });
+
+  it('does not report a write that waits behind others, until the disk stops', async () => {
+    const clock = new ManualClock();
+    const reports: (string | undefined)[] = [];
+    const gauge = () => 8_000 * Math.min(clock.monotonicMs() - beganMs, 120_000);
+    const beganMs = clock.monotonicMs();
+    await diskProbe(
+      clock,
+      '/data',
+      (cause) => void reports.push(cause),
+      () => new Promise(() => undefined),
+      gauge,
+    ).start();
+    await clock.advance(130_000);
+    assert.equal(reports.length, 0);
+    await clock.advance(10_000);
+    assert.equal(reports.length, 1);
   });
 
   it('overwrites its file in place, because a new file costs several more writes', async () => {

@@ -150,7 +150,7 @@ describe('copies of volumes', () => {
         ),
         isHere: () => Promise.resolve(true),
         used: () => Promise.resolve(isUsed ? [['v']] : []),
-        onLag: (_, ms) => Promise.resolve(void (behindMs = ms)),
+        onLag: (_, lag) => Promise.resolve(void (behindMs = lag.behindMs)),
       },
       'a',
     );
@@ -244,11 +244,12 @@ describe('copies of volumes', () => {
     assert.deepEqual(spared, [{ term: 1, count: 1 }]);
   });
 
-  it('are no good for going on elsewhere when they are a minute overdue, until the next arrives', async () => {
+  it('are no good for going on elsewhere when a failover could lose more than a minute, until the next arrives', async () => {
     other = node('True');
     await pass(1_000);
     other = node('Unknown');
-    await pass(60_000);
+    // A writer that is cut off goes on for some seconds more.
+    await pass(45_000);
     assert.deepEqual(least, { term: 1, count: 1 });
     await pass(6_000);
     assert.deepEqual(least, { term: 2, count: 0 });

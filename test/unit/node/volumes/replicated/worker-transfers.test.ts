@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { request } from 'node:http';
 import { PassThrough } from 'node:stream';
-import { paced, STALL_MS, TRANSFER_MS } from '../../../../../src/node/volumes/subvolumes/pace.js';
+import { STALL_MS } from '../../../../../src/base/progress.js';
+import { paced, SLOWEST } from '../../../../../src/node/volumes/subvolumes/pace.js';
 import {
   CopyTransport,
   MAX_FETCHES_PER_WORKER,
@@ -22,11 +23,23 @@ describe('a transfer with a worker', () => {
   }
 
   it('ends when it only trickles', async () => {
-    assert.deepEqual(await endOf(100), ['the transfer has stalled', STALL_MS]);
+    assert.deepEqual(await endOf(100), ['the transfer has stalled: no progress for 120 s', STALL_MS]);
   });
 
   it('goes on while it makes progress, but not for ever', async () => {
-    assert.deepEqual(await endOf(64 * 1024), ['the transfer takes too long', TRANSFER_MS]);
+    assert.deepEqual(await endOf(64 * 1024), ['the transfer has stalled: no progress for 21600 s', SLOWEST.stallMs]);
+  });
+
+  it('may take days on a link of 1 Mbit/s', async () => {
+    const clock = new ManualClock();
+    const stream = paced(clock).resume();
+    const minute = Buffer.alloc(7_500_000);
+    for (let minutes = 0; minutes < 2 * 24 * 60; minutes++) {
+      stream.write(minute);
+      await clock.advance(60_000);
+    }
+    assert.equal(stream.destroyed, false);
+    stream.destroy();
   });
 
   it("is refused beside too many fetches of that worker, which end at their deadline, unlike a peer's", async () => {
