@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { parseDuration } from '../../src/cli/duration.js';
 import { noHostsReason } from '../e2e/harness/lab.js';
+import { CheapRun, cheapText, STAGES, type StageName } from './cheap/run.js';
 import { FAULTS as SECOND_FAULTS, type Fault } from './crowd/findings.js';
 import { HOGS, type Resource } from './crowd/hogs.js';
 import { crowdText } from './crowd/report.js';
@@ -21,6 +22,7 @@ const HELP = `usage: scripts/chaos [--for 10m] [--seed N] [--hosts 3] [--faults 
                      [--database file] [--sites] [--out FILE]
        scripts/chaos --federation [--hosts 3] [--faults power,…] [--patience N] [--database postgres] [--out FILE]
        scripts/chaos --patroni [--for 10m] [--seed N] [--faults isolate,…] [--patience N] [--strict] [--out FILE]
+       scripts/chaos --cheap [--faults upload,…] [--patience N] [--out FILE]
        scripts/chaos --crowd [--resources disk,…] [--faults none,…] [--for 1m] [--patience N] [--database postgres] [--vm] [--out FILE]
 
 Runs a real cluster on hosts of its own (scripts/lab) under faults, while clients write, watch and call a Service through every
@@ -51,6 +53,14 @@ and debootstrap for the first image. The faults:
 
 ${Object.entries(PATRONI_FAULTS)
   .map(([name, { text, seconds }]) => `  ${name.padEnd(8)} ${text} for ${seconds} s`)
+  .join('\n')}
+
+With --cheap, PostgreSQL runs on three machines with one core, a disk of 8 MB/s that is 60 % full and needs 20 ms for a flush, an
+uplink of 10 Mbit/s, and unequal memory. No failover may lose more than a minute. Needs psql, nbdkit with its Python plugin, and
+nbdfuse. SKEIN_E2E_CHEAP=1 gives the same machines to any test on real hosts. The stages:
+
+${Object.entries(STAGES)
+  .map(([name, text]) => `  ${name.padEnd(8)} ${text}`)
   .join('\n')}
 
 With --crowd, one pod exhausts a resource of a small machine, beside a database (postgres unless told) and two writers that never
@@ -90,6 +100,7 @@ const { values } = parseArgs({
     database: { type: 'string' },
     federation: { type: 'boolean', default: false },
     patroni: { type: 'boolean', default: false },
+    cheap: { type: 'boolean', default: false },
     crowd: { type: 'boolean', default: false },
     resources: { type: 'string' },
     vm: { type: 'boolean', default: false },
@@ -113,9 +124,22 @@ if (values.patroni && (hosts !== 3 || values.federation || values.sites || value
   stopWith('chaos: --patroni cannot be combined with --hosts, --federation, --sites, --database or --lasts\n', 2);
 if (values.crowd && (hosts !== 3 || values.federation || values.patroni || values.sites || lasts))
   stopWith('chaos: --crowd cannot be combined with --hosts, --federation, --patroni, --sites or --lasts\n', 2);
+if (
+  values.cheap &&
+  (hosts !== 3 || values.federation || values.patroni || values.crowd || values.sites || values.database || lasts)
+)
+  stopWith('chaos: --cheap can be combined only with --faults, --patience and --out\n', 2);
 if (!values.crowd && (values.vm || values.resources)) stopWith('chaos: --vm and --resources need --crowd\n', 2);
 const known = Object.keys(
-  values.federation ? ROUNDS : values.patroni ? PATRONI_FAULTS : values.crowd ? SECOND_FAULTS : FAULT_TEXTS,
+  values.federation
+    ? ROUNDS
+    : values.patroni
+      ? PATRONI_FAULTS
+      : values.crowd
+        ? SECOND_FAULTS
+        : values.cheap
+          ? STAGES
+          : FAULT_TEXTS,
 );
 const unknown = kinds?.filter((kind) => !known.includes(kind)) ?? [];
 if (unknown.length > 0) stopWith(`chaos: there is no fault ${unknown.join(', ')}\n\n${HELP}`, 2);
@@ -160,6 +184,13 @@ if (values.patroni) {
   const faults = (kinds ?? known) as PatroniFaultName[];
   const { strict } = values;
   await conclude(new PatroniRun({ seed, forMs, faults, patience, strict, log, signal: interrupt.signal }), patroniText);
+}
+
+if (values.cheap) {
+  const missing = Database.reason(postgres);
+  if (missing !== undefined) stopWith(`chaos: --cheap ${missing}\n`, 2);
+  const stages = (kinds ?? known) as StageName[];
+  await conclude(new CheapRun({ stages, patience, log, signal: interrupt.signal }), cheapText);
 }
 
 if (values.crowd) {

@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Agent } from '../../e2e/harness/agent.js';
+import { slowDisk } from '../../e2e/harness/cheap.js';
 import { Cluster } from '../../e2e/harness/cluster.js';
 import { must, run } from '../../e2e/harness/command.js';
 import { ROOT } from '../../e2e/harness/lab.js';
@@ -29,7 +30,8 @@ export class Machines {
 
   async open(hosts: number, limitMs: number): Promise<void> {
     await this.cluster.openHosts(hosts);
-    for (const agent of this.cluster.agents) {
+    // A cheap machine has a disk of its own already.
+    for (const agent of this.cluster.isCheap ? [] : this.cluster.agents) {
       await mkdir(agent.dataDir, { recursive: true });
       await must('mkfs.ext4', ['-q', '-F', imageOf(agent), DISK_SIZE], { timeoutMs: COMMAND_MS });
       await mount(agent);
@@ -45,6 +47,10 @@ export class Machines {
     const { cluster } = this;
     const agents = hosts.map((host) => cluster.agent(host));
     await Promise.all(hosts.map((host) => cluster.lab.cut(host)));
+    if (cluster.isCheap) {
+      await Promise.all(hosts.map((host) => cluster.lab.run('power-cut', host)));
+      return void (await Promise.all(agents.map((agent) => agent.kill())));
+    }
     await Promise.all(
       agents.map((agent) =>
         must('python3', [POWER_CUT, agent.dataDir, ...canariesOf(agent)], { timeoutMs: COMMAND_MS }),
@@ -59,8 +65,10 @@ export class Machines {
     await Promise.all(
       hosts.map(async (host) => {
         const agent = this.cluster.agent(host);
-        await mount(agent);
-        await this.cluster.lab.run('start', host);
+        const { isCheap, lab } = this.cluster;
+        if (!isCheap) await mount(agent);
+        await lab.run('start', host);
+        if (isCheap) await slowDisk(lab, host);
         await agent.start();
       }),
     );

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Agent } from './agent.js';
 import { Api, defaultsExist, type Json } from './api.js';
+import { cheapSettingsOf, IS_CHEAP, makeCheap } from './cheap.js';
 import type { Result } from './command.js';
 import { copyImages } from './containerd.js';
 import { kubectl, type KubectlOptions } from './kubectl.js';
@@ -20,12 +21,19 @@ export class Cluster {
   readonly logDir = process.env['SKEIN_E2E_LOGS'] ?? join(tmpdir(), `skein-e2e-${process.pid}`);
   private readonly apis = new Map<string, Api>();
 
-  constructor(readonly lab = new Lab()) {}
+  /** @param isCheap see `cheap.ts`. */
+  constructor(
+    readonly lab = new Lab(),
+    readonly isCheap = IS_CHEAP,
+  ) {}
 
   /** Starts the hosts without agents. `sites`: as for `scripts/lab up --sites`. */
   async openHosts(count: number, sites?: string): Promise<void> {
     await this.lab.up(count, ...(sites === undefined ? [] : ['--sites', sites]));
-    await this.useHosts(Array.from({ length: count }, (_, index) => index + 1));
+    const hosts = Array.from({ length: count }, (_, index) => index + 1);
+    if (this.isCheap) await Promise.all(hosts.map((host) => makeCheap(this.lab, host)));
+    await this.useHosts(hosts);
+    if (this.isCheap) for (const { env, host } of this.agents) Object.assign(env, cheapSettingsOf(host));
   }
 
   /** Makes these hosts of a lab that is up the cluster's machines. */
