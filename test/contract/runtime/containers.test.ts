@@ -3,10 +3,11 @@ import assert from 'node:assert/strict';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { PassThrough, type Readable } from 'node:stream';
+import { PassThrough, Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { systemClock } from '../../../src/base/clock.js';
-import { silentLogger } from '../../../src/base/log.js';
+import { deferred } from '../../../src/base/deferred.js';
+import { errorText, silentLogger } from '../../../src/base/log.js';
 import { withheldCapabilities } from '../../../src/installation/cluster/node-container.js';
 import { ContainerdRuntime } from '../../../src/node/runtime/containerd/containerd-runtime.js';
 import { DockerRuntime } from '../../../src/node/runtime/docker/docker-runtime.js';
@@ -171,6 +172,41 @@ for (const kind of ['containerd', 'docker'] as const) {
         const stopTyping = systemClock.interval(1, () => stdin.write('y'));
         assert.equal(await bytesAfterPause(size, 500, stdin).finally(stopTyping), size);
       }
+    });
+
+    it('does not let a command succeed without the end of its output, if the agent pauses as it exits', async () => {
+      const sizes = (kind === 'docker' ? [1, 12, 13, 14, 15, 16, 17, 80] : [1, 2, 3]).map((size) => size * 100_000);
+      const allStarted = deferred();
+      let started = 0;
+      const outcomes = sizes.map(async (size) => {
+        let bytes = -1;
+        const take = (data: Uint8Array) => {
+          if (bytes < 0 && ++started === sizes.length) allStarted.resolve();
+          bytes += data.length;
+        };
+        const script = `echo; until [ -e /srv/go ]; do sleep 0.1; done; head -c ${size} /dev/zero`;
+        const [result] = await Promise.allSettled([execWith(script, take)]);
+        return result.status === 'rejected' ? errorText(result.reason) : bytes === size ? 'whole' : 'cut short';
+      });
+      await allStarted.promise;
+      await shell(runtime, hardened, '(sleep 1; touch /srv/go) >/dev/null 2>&1 &');
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 6_000);
+      const all = await Promise.all(outcomes);
+      for (const outcome of all) assert.match(outcome, /^whole$|may be incomplete/);
+      // Output that fits into the buffers is safe, and so is that of a command that outlasts the pause.
+      assert.deepEqual([all[0], all.at(-1)], ['whole', 'whole']);
+    });
+
+    it('gives all output of a command that exits while its input is still being sent', async () => {
+      const stdin = new Readable({ read: () => void stdin.push(Buffer.alloc(65_536)) });
+      let bytes = 0;
+      const take = async (data: Uint8Array) => {
+        bytes += data.length;
+        await systemClock.sleep(10);
+      };
+      assert.equal(await execWith('head -c 600000 /dev/zero', take, stdin), 0);
+      stdin.destroy();
+      assert.equal(bytes, 600_000);
     });
 
     it('ends a command whose child keeps the output open, silently or not', async () => {

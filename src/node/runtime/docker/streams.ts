@@ -12,6 +12,7 @@ import { RuntimeError } from '../runtime.js';
 import { killSession } from '../kill-session.js';
 import { OutputQueue } from '../output-queue.js';
 import type { DockerEngine } from './engine.js';
+import { LossWatch } from './loss-watch.js';
 
 /** A piece longer than this means that the stream is out of step; Docker's own are at most 16 KiB plus a time. */
 const MAX_PIECE_BYTES = 16 << 20;
@@ -216,7 +217,7 @@ async function readAheadAtExit(clock: Clock, program: Program, queue: OutputQueu
   }
 }
 
-/** Copies both ways until the engine closes its side. */
+/** Copies both ways until the engine closes its side. Rejects if the end of the output may be missing. */
 export async function relay(
   engine: DockerEngine,
   clock: Clock,
@@ -234,13 +235,17 @@ export async function relay(
   const sizes = options.resize ? applySizes(engine, program.terminal, options.resize, ended.signal) : undefined;
   const queue = new OutputQueue(options.signal);
   void readAheadAtExit(clock, program, queue, ended.signal);
+  const losses = new LossWatch(clock, program.hasExited);
+  const stopWatching = losses.start();
   try {
     for await (const chunk of options.tty ? plain(connection) : demultiplex(connection)) {
+      await losses.received(chunk.data.length);
       await queue.put(chunk.stream === 'stderr' ? options.onStderr : options.onStdout, chunk.data);
     }
   } catch (error) {
     if (!options.signal.aborted && !isClosed(error)) throw error;
   } finally {
+    stopWatching();
     ended.abort();
     options.signal.removeEventListener('abort', close);
     connection.destroy();
@@ -248,6 +253,8 @@ export async function relay(
     void sizes;
   }
   await queue.flush();
+  if (losses.isInDoubt && !options.signal.aborted)
+    throw new RuntimeError('ERR_EXEC', 'the output may be incomplete, because the agent was paused as the program exited');
 }
 
 /** Matches Node's errors for a stream that was closed prematurely; the exit code shows the outcome. */
