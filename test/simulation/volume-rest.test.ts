@@ -57,6 +57,24 @@ for (const volumes of [['data'], ['wal', 'data']]) {
       });
     }
 
+    for (const isRestarted of [true, false]) {
+      const event = isRestarted ? "its writer's agent restarts" : 'a question to that machine fails';
+      it(`writes no object at rest while its copy is off without a spare, after ${event}`, async () => {
+        await found();
+        await world.api.patch(NODES, '', 'c', 'merge', { spec: { unschedulable: true } });
+        await rest();
+        if (!isRestarted) world.notReadyMs = 70_000;
+        b.switchOff(false);
+        await until('the node is not ready', () => !world.isReady('b'));
+        if (isRestarted) a.killAgent();
+        a.startAgent();
+        await world.clock.run(120_000);
+        const before = world.writes;
+        await world.clock.run(10 * 60_000);
+        assert.deepEqual([world.writes - before, world.writer], [0, a]);
+      });
+    }
+
     describe('on a worker', () => {
       beforeEach(async () => {
         await found(3, 'a');
@@ -153,6 +171,19 @@ for (const volumes of [['data'], ['wal', 'data']]) {
       void a.stopAgent();
       await runsOn(b);
       hasAllOf(a.image.volume);
+      assert.equal(world.tally.get('VolumeFailedOver'), undefined);
+      assert.equal(world.lease?.metadata.annotations?.[LEFT_BEHIND], undefined);
+    });
+
+    it('reports the loss when its machine fails just after a stopped agent came back', async () => {
+      await found();
+      void a.stopAgent();
+      await until('the agent has stopped', () => !a.agent);
+      a.startAgent();
+      await runsOn(a);
+      a.switchOff(false);
+      await runsOn(b);
+      assert.equal(world.tally.get('VolumeFailedOver'), volumes.length);
     });
 
     it('continues when its stopped agent is back in time', async () => {

@@ -16,6 +16,8 @@ export const FOLLOWERS = 'volumes.skein.dev/followers';
 export const COPIED_AT = 'volumes.skein.dev/copied-at';
 /** Nothing was written to the volume after the times in {@link COPIED_AT}, when its holder last looked. */
 export const UNCHANGED = 'volumes.skein.dev/unchanged';
+/** The holder's agent has stopped in order, and froze the writers before this snapshot. The next agent removes it. */
+export const STOPPED_AT = 'volumes.skein.dev/stopped-at';
 /** A sentence on what the failover that began this tenure left behind. */
 export const LEFT_BEHIND = 'volumes.skein.dev/left-behind';
 /** Set by the user to name the node whose data is no longer waited for. */
@@ -24,7 +26,7 @@ export const GIVE_UP = 'volumes.skein.dev/give-up';
 /** An empty value removes a note. */
 export type LeaseNotes = Partial<
   Record<
-    typeof GROUP | typeof FOLLOWERS | typeof COPIED_AT | typeof UNCHANGED | typeof LEFT_BEHIND | typeof GIVE_UP,
+    typeof GROUP | typeof FOLLOWERS | typeof COPIED_AT | typeof UNCHANGED | typeof LEFT_BEHIND | typeof GIVE_UP | typeof STOPPED_AT,
     string
   >
 >;

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import type { LeaseNotes } from '../../../api/storage/lease-notes.js';
+import { STOPPED_AT, type LeaseNotes } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { isRefusal } from '../../../client/http-connection.js';
@@ -81,7 +81,8 @@ const ANSWERING_MS = 30_000;
 const PROGRESS_MS = 7_000;
 
 export class HeldLease {
-  notes: LeaseNotes = {};
+  /** The first renewal thaws the writers that an earlier agent has frozen. */
+  notes: LeaseNotes = { [STOPPED_AT]: '' };
   /** The members of which this machine had no data when it looked. */
   readonly missing = new Set<string>();
   /** By member, the least snapshot to write with the next renewal. The highest counts. */

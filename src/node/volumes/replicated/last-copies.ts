@@ -15,12 +15,13 @@ import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { inMaintenance } from '../../../api/skein/maintenance.js';
 import { copyStateOf } from '../../../api/storage/current-copies.js';
+import { STOPPED_AT } from '../../../api/storage/lease-notes.js';
 import { isReady } from '../../../api/readiness.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Lister } from '../../../client/informer.js';
 import { beyond, isUnfenced } from './lease-plan.js';
 import type { Replicator } from './replicator.js';
-import type { SnapshotNumber } from './snapshot-number.js';
+import { newestOf, numberText, type SnapshotNumber } from './snapshot-number.js';
 import type { WriteLeases } from './write-leases.js';
 
 export interface LastCopiesDeps {
@@ -33,7 +34,7 @@ export interface LastCopiesDeps {
   readonly isRestarting?: () => Promise<boolean>;
   /** Resolves when containers can be frozen without blocking their runtime. */
   readonly beforeFreeze?: () => Promise<void>;
-  readonly leases: Pick<WriteLeases, 'holding' | 'leaseOf' | 'freeze' | 'commitMinSnapshot'>;
+  readonly leases: Pick<WriteLeases, 'holding' | 'leaseOf' | 'groupOf' | 'note' | 'freeze' | 'commitMinSnapshot'>;
   readonly replicator: Pick<Replicator, 'copyNow' | 'newestCopy' | 'reportAll'>;
 }
 
@@ -66,8 +67,10 @@ export class LastCopies implements Service {
     const self = nodes.get('', this.node);
     const comesBack = (self && inMaintenance(self, clock.nowMs())) || (await isRestarting?.());
     if (!comesBack) await this.deps.beforeFreeze?.();
+    const copied = new Map<string, SnapshotNumber>();
     const protect = async ({ volume, term, canCopy }: (typeof exposed)[number]) => {
       const last = !comesBack && canCopy ? await this.copy(volume) : undefined;
+      if (last) this.noteStop(volume, copied.set(volume, last));
       // A second copy that is slower must not take over either.
       const written = leases.commitMinSnapshot(volume, last ?? beyond(term));
       await waitAtMost(clock, WRITE_MS, written).catch((error: unknown) =>
@@ -75,6 +78,14 @@ export class LastCopies implements Service {
       );
     };
     await Promise.all(exposed.map(protect));
+  }
+
+  /** Once all members of a group are frozen and copied, the node that takes it over has no loss to report. */
+  private noteStop(volume: string, copied: ReadonlyMap<string, SnapshotNumber>): void {
+    const { name, volumes } = this.deps.leases.groupOf(volume);
+    const numbers = volumes.flatMap((one) => copied.get(one) ?? []);
+    const newest = newestOf(numbers);
+    if (newest && numbers.length === volumes.length) this.deps.leases.note(name, { [STOPPED_AT]: numberText(newest) });
   }
 
   /** Resolves with the snapshot that has all that was written, if another machine has got it. */

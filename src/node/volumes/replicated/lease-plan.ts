@@ -26,6 +26,7 @@ import {
   GROUP,
   isUnchanged,
   LINKS,
+  STOPPED_AT,
   UNCHANGED,
   writesSince,
   type LeaseNotes,
@@ -397,6 +398,15 @@ export function releasedMirror(own: Lease, record: Lease, others: string): Lease
   const annotations = { ...Object.fromEntries(notes), [GROUP]: others, [LINKS]: `${own.spec?.renewTime} ${others}` };
   const spec = { ...own.spec, holderIdentity: '', leaseTransitions: termOf(record) };
   return { ...own, metadata: { ...own.metadata, annotations }, spec };
+}
+
+/** Whether a copy has all that a stopped holder wrote. Earlier releases keep the note, but their head moves on. */
+export function hasAllWrites(lease: Lease, newest: SnapshotNumber | undefined): boolean {
+  const stoppedAt = parseNumber(noteOf(lease, STOPPED_AT));
+  const head = headOf(lineageOf(lease));
+  if (!stoppedAt || !head || stoppedAt.term !== termOf(lease)) return false;
+  // One more round can begin before the agent has exited.
+  return head.count <= stoppedAt.count + 1 && isAtLeast(newest, stoppedAt);
 }
 
 /** Tells users which writes a failover to this node leaves behind. */

@@ -104,7 +104,9 @@ export class Liveness {
     const others = [...this.deps.homesOf(volume), ...view.members].filter(
       (one) => one !== this.node && this.deps.nodes.get('', one),
     );
-    return others.map((one) => this.knowsProtocol(one)).every(Boolean);
+    // A node that is down takes nothing over, and is asked when it is back.
+    const isDown = (one: string) => !view.members.includes(one) && !isReady(this.deps.nodes.get('', one));
+    return others.map((one) => this.knowsProtocol(one) || isDown(one)).every(Boolean);
   }
 
   /**
@@ -207,7 +209,7 @@ export class Liveness {
     return versions;
   }
 
-  /** The last answer. A node that is down keeps it. */
+  /** The last answer. A node that is not ready keeps it. */
   private knowsProtocol(node: string): boolean {
     const { clock, log, nodes, transport } = this.deps;
     const state = this.protocols.get(node) ?? { isKnown: false, askAtMs: -Infinity };

@@ -25,6 +25,7 @@ import {
   abandonedAt,
   beyond,
   handedOverAt,
+  hasAllWrites,
   isOpen,
   isQuiet,
   lastHolderOf,
@@ -292,7 +293,8 @@ export class WriteLeases implements Service {
       await this.holdings.endPaused(volume);
     }
     const [askedMs, last] = [clock.monotonicMs(), lastHolderOf(lease) ?? this.node];
-    const isFailover = last !== this.node && least?.term === term;
+    const isWhole = lease && members.every(({ local }) => hasAllWrites(lease, newestOf(local.snapshots)));
+    const isFailover = last !== this.node && least?.term === term && !isWhole;
     const left = lease && isFailover && stateOf(lease) !== 'rolled-back' ? leftBehind(lease, this.node) : '';
     const moved = last === this.node ? {} : { [COPIED_AT]: '', [UNCHANGED]: '', [LEFT_BEHIND]: left };
     const written = await this.writer.hold(name, lease, {
