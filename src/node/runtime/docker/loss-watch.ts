@@ -1,7 +1,8 @@
 /**
  * Tells whether the engine may have discarded the end of a program's output. It does that, without a sign, if its
- * buffer is still full two seconds after the program's exit. The agent reads ahead to prevent it, but cannot while it is
- * paused itself, as by swapping. So output is in doubt if the program was gone after a pause, and a full buffer followed.
+ * buffer is still full two seconds after the program's exit. The agent reads ahead to prevent it, but cannot while it
+ * is paused itself, as by swapping. So output is in doubt if the program was gone after a pause, and a full buffer
+ * followed.
  */
 import { waitAtMost } from '../../../base/at-most.js';
 import type { Cancel, Clock } from '../../../base/clock.js';

@@ -254,7 +254,10 @@ export async function relay(
   }
   await queue.flush();
   if (losses.isInDoubt && !options.signal.aborted)
-    throw new RuntimeError('ERR_EXEC', 'the output may be incomplete, because the agent was paused as the program exited');
+    throw new RuntimeError(
+      'ERR_EXEC',
+      'the output may be incomplete, because the agent was paused as the program exited',
+    );
 }
 
 /** Matches Node's errors for a stream that was closed prematurely; the exit code shows the outcome. */
