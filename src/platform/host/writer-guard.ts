@@ -29,6 +29,8 @@ const FENCE_SUFFIXES = ['.paused', '.lapsed', '.frozen'];
 const DISK_WAIT_MS = 30_000;
 /** A renewal or a freeze waits only this long for that, and the guard completes it afterwards. */
 const BRIEF_WAIT_MS = 3_000;
+/** A subvolume that is writable is not looked at with every renewal. */
+const LOOK_AGAIN_MS = 10_000;
 const SNAPSHOT_FREEZE_MS = 20_000;
 /** The pauses between these tries add up to about two seconds. */
 const KILL_TRIES = 28;
@@ -107,6 +109,8 @@ interface Held {
   writers: string;
   subvolume: string | undefined;
   isLookingAtDisk?: boolean;
+  /** When its subvolume was last found writable. */
+  writableMs?: number;
 }
 
 export class WriterGuard {
@@ -309,7 +313,8 @@ export class WriterGuard {
 
   /** The subvolume may have been created since the first deadline, or be read-only from a time when its disk was. */
   private async lookAtDisk(subject: string, held: Held): Promise<void> {
-    if (held.isLookingAtDisk) return;
+    const nowMs = this.deps.monotonicMs();
+    if (held.isLookingAtDisk || nowMs - (held.writableMs ?? -Infinity) < LOOK_AGAIN_MS) return;
     held.isLookingAtDisk = true;
     try {
       const subvolume = await this.deps.subvolumeOf(subject);
@@ -317,6 +322,7 @@ export class WriterGuard {
       if (this.held.get(subject) !== held || this.sealed.has(subject)) return;
       if (subvolume !== held.subvolume) this.write(subject, Object.assign(held, { subvolume }));
       if (isReadOnly) await this.settle(subject, held, DISK_WAIT_MS);
+      else if (subvolume !== undefined) held.writableMs = nowMs;
     } finally {
       held.isLookingAtDisk = false;
     }

@@ -31,15 +31,24 @@ function ownMounts(): MountLine[] {
 
 const escaped = (text: string) => text.replace(/[.*[\]^$\\]/g, '\\$&');
 
+/** By path. The volumes of a node are renewed together, and share one reading until the event loop goes on. */
+const devices = new Map<string, string>();
+
 /** A volume of the btrfs that is mounted, or lies, at `mount`. */
 export async function poolWriters(mount: string, volume: string): Promise<string> {
+  const device = devices.get(mount) ?? deviceAt(mount);
+  if (devices.size === 0) process.nextTick(() => devices.clear());
+  devices.set(mount, device);
+  return ` ${device} .*/volumes/${escaped(volume)}[/ ].* - btrfs `;
+}
+
+function deviceAt(mount: string): string {
   // The path is on btrfs already, or mounted here from a file: use the last mount with the longest matching path.
   const on = ({ point }: MountLine) => point === '/' || mount === point || mount.startsWith(`${point}/`);
   const candidates = ownMounts().filter(on);
   const longest = Math.max(...candidates.map(({ point }) => point.length));
   // The number stays when the btrfs moves to another disk, and the name of its source does not.
-  const device = candidates.findLast(({ point }) => point.length === longest)?.device ?? '';
-  return ` ${device} .*/volumes/${escaped(volume)}[/ ].* - btrfs `;
+  return candidates.findLast(({ point }) => point.length === longest)?.device ?? '';
 }
 
 /**

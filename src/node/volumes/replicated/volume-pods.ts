@@ -18,10 +18,18 @@ export interface VolumePodsDeps {
   readonly pods: Lister<Stored<Pod>>;
 }
 
+/** Each volume asks each pod of its namespace twice a second. */
+const claimNames = new WeakMap<Pod, readonly string[]>();
+function claimsOf(pod: Pod): readonly string[] {
+  const names = claimNames.get(pod) ?? claimNamesOf(pod);
+  claimNames.set(pod, names);
+  return names;
+}
+
 const uses = (pod: Pod, { spec, status }: PersistentVolume) =>
   status?.phase !== 'Released' &&
   spec?.claimRef?.namespace === pod.metadata.namespace &&
-  claimNamesOf(pod).includes(spec?.claimRef?.name ?? '');
+  claimsOf(pod).includes(spec?.claimRef?.name ?? '');
 
 /** A cordon and the taints of a node's conditions pass, so no copy moves because of them. */
 function atItsBest(node: Node): Node {
@@ -61,7 +69,7 @@ export class VolumePods {
   }
 
   private otherVolumesOf(pod: Pod): readonly PersistentVolume[] {
-    return claimNamesOf(pod).length > 1 ? this.deps.volumes.list().filter((one) => uses(pod, one)) : [];
+    return claimsOf(pod).length > 1 ? this.deps.volumes.list().filter((one) => uses(pod, one)) : [];
   }
 
   private allow(volume: PersistentVolume, node: Node): boolean {
