@@ -107,7 +107,7 @@ async function createFile({ command, log }: PoolDisk, file: string, length: numb
     const canAllocate = await blocks.canAllocate();
     if (canAllocate && (await spaceAt(making)).freeBytes < MIN_POOL_BYTES + MARGIN_BYTES) throw noRoom();
     // Two copies of each record would be in one file of one disk, and cost every fsync twice.
-    const options = ['--quiet', '--force', '--metadata', 'single', '--label', LABEL, ...(await sectorSize())];
+    const options = ['--quiet', '--force', '--metadata', 'single', '--label', LABEL, ...(await blockSizes())];
     await runner(command)(
       'mkfs.btrfs',
       ...options,
@@ -140,7 +140,7 @@ export async function mountDevice({ command, log, mount }: PoolDisk, device: str
     const other = content.find(({ type }) => type !== 'btrfs');
     if (other !== undefined) throw refuse(`it holds ${other.type}, which is left alone`);
     if (content.length === 0) {
-      await run('mkfs.btrfs', '--quiet', '--label', LABEL, ...(await sectorSize()), device);
+      await run('mkfs.btrfs', '--quiet', '--label', LABEL, ...(await blockSizes()), device);
       log.info('created a file system for volumes', { device });
     }
     await run('mount', ...btrfsArguments('noatime', device, mount));
@@ -149,10 +149,14 @@ export async function mountDevice({ command, log, mount }: PoolDisk, device: str
   }
 }
 
-/** btrfs-progs before 6.7 take the page size, and a kernel with smaller pages cannot mount the result. */
-async function sectorSize(): Promise<string[]> {
+/**
+ * btrfs-progs before 6.7 take the page size for sectors, and a kernel with smaller pages cannot mount the result. Each
+ * commit rewrites whole tree nodes, so half the usual size saves a third of what a snapshot writes. Nodes of 4 KiB
+ * could not hold the longest symbolic links, which backups and copies from other pools may have.
+ */
+async function blockSizes(): Promise<string[]> {
   const sizes = await readFile('/sys/fs/btrfs/features/supported_sectorsizes', 'latin1').catch(ifMissing(''));
-  return sizes.split(/\s/).includes('4096') ? ['--sectorsize', '4096'] : [];
+  return sizes.split(/\s/).includes('4096') ? ['--sectorsize', '4096', '--nodesize', '8192'] : [];
 }
 
 /**

@@ -259,7 +259,7 @@ export class ReplicatedVolumes implements Receiver {
 
   private async open(): Promise<Snapshots> {
     const { root } = await this.deps.pool.btrfs();
-    const snapshots = new Snapshots(this.deps.command, root, this.takeFrozen, this.deps.pool);
+    const snapshots = new Snapshots(this.deps.command, root, this.takeFrozen, this.deps.pool, this.deps.clock);
     await snapshots.prepare();
     // Removes what an interrupted run left behind.
     await snapshots.forgetAll(CLONE);

@@ -4,15 +4,17 @@
  * transfer that was broken off, or waits for the rest of its set. One that is taken here for a set has the ending
  * `.new` until then.
  */
-import { mkdir, readdir } from 'node:fs/promises';
+import { mkdir, readdir, rename } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import type { Command } from '../../../platform/host/command.js';
-import { renameForGood } from '../../../base/directories.js';
+import type { Clock } from '../../../base/clock.js';
+import { syncDirectory } from '../../../base/directories.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { exists } from '../../../base/expected-errors.js';
 import { checkVolumeName, type PoolSpace } from '../pool/volume-pool.js';
 import type { Sender, Untrusted } from '../subvolumes/receiver.js';
+import { SharedStep } from '../subvolumes/shared-step.js';
 import { Subvolumes } from '../subvolumes/subvolumes.js';
 import { writeBack } from '../write-back.js';
 import { memberText, type Member, type SnapshotSet } from './groups.js';
@@ -50,14 +52,20 @@ export class Snapshots {
   private readonly renames: Renames;
   private readonly turns = new KeyedMutex();
   private readonly subvolumes: Subvolumes;
+  private readonly shared: { readonly writeBack: SharedStep; readonly naming: SharedStep } | undefined;
 
-  /** @param root of the btrfs that also holds the volumes, in `volumes/`. */
+  /**
+   * @param root of the btrfs that also holds the volumes, in `volumes/`.
+   * @param clock lets copies that arrive together share the commits of the pool.
+   */
   constructor(
     private readonly command: Command,
     private readonly root: string,
     private readonly takeFrozen: TakeFrozen = () => Promise.reject(new Error('writers cannot be frozen here')),
     room?: PoolSpace,
+    clock?: Clock,
   ) {
+    this.shared = clock && { writeBack: new SharedStep(clock), naming: new SharedStep(clock) };
     this.renames = new Renames(root);
     this.own = join(root, 'snapshots');
     this.received = join(root, 'copies');
@@ -184,8 +192,17 @@ export class Snapshots {
     fromWorker?: FromWorker,
   ): Promise<void> {
     await this.takeIn({ volume, number }, content, fromWorker, async (path) => {
-      if (!(await admit(() => renameForGood(path, `${path}${DONE}`))))
-        throw new Error(`${basename(path)} is no longer needed`);
+      const ticket = this.shared?.naming.expect();
+      const sync = () => syncDirectory(this.received);
+      const keep = async () => {
+        await rename(path, `${path}${DONE}`);
+        await (ticket ? ticket.share(sync) : sync());
+      };
+      try {
+        if (!(await admit(keep))) throw new Error(`${basename(path)} is no longer needed`);
+      } finally {
+        ticket?.drop();
+      }
     });
   }
 
@@ -250,14 +267,16 @@ export class Snapshots {
     const name = basename(path);
     if (this.receiving.has(name)) throw new Error(`${name} is being received already`);
     this.receiving.add(name);
+    const ticket = this.shared?.writeBack.expect();
     try {
       if (await exists(path)) await this.delete(path);
-      await this.subvolumes.receive(path, content, sender);
+      await this.subvolumes.receive(path, content, sender, ticket);
       await onArrived(path);
     } catch (error) {
       if (await exists(path)) await this.delete(path);
       throw error;
     } finally {
+      ticket?.drop();
       this.receiving.delete(name);
     }
   }

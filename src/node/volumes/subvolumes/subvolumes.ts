@@ -17,6 +17,7 @@ import type { PoolSpace } from '../pool/volume-pool.js';
 import { IdlePool } from './idle-pool.js';
 import { Receiver, type Sender } from './receiver.js';
 import { isEmptyStream } from './send-stream.js';
+import type { Ticket } from './shared-step.js';
 
 const SWEEP_EVERY = 100;
 const MAX_EMPTY_BYTES = 1024;
@@ -136,10 +137,11 @@ export class Subvolumes {
   }
 
   /** Resolves when the snapshot is complete and on disk. The caller deletes what a failure leaves. */
-  async receive(path: string, content: Readable, sender: Sender): Promise<void> {
+  async receive(path: string, content: Readable, sender: Sender, ticket?: Ticket): Promise<void> {
     await this.receiver.receive(path, content, sender);
     // A copy with holes would pass for a whole one, and so would all that are made from it by differences.
-    await writeBack(this.command, path);
+    const sync = () => writeBack(this.command, path);
+    await (ticket ? ticket.share(sync) : sync());
   }
 
   async erase(path: string): Promise<void> {
