@@ -105,9 +105,13 @@ function conditions(node: Stored<Node>): Problem[] {
       if (fault !== 'NetworkPolicyUnenforced') byType.delete(conditionTypeOf(fault));
   // An agent that does not know a newer fault leaves its condition behind, while it renews the others.
   const renewed = byType.get('Ready')?.lastHeartbeatTime;
-  for (const type of [...Object.keys(SHORTAGES), 'FirewallBypassed', 'FirewallUnenforced', 'RoutesCollide'].map(
-    conditionTypeOf,
-  ))
+  for (const type of [
+    ...Object.keys(SHORTAGES),
+    'FirewallBypassed',
+    'FirewallUnenforced',
+    'RoutesCollide',
+    'FlashWear',
+  ].map(conditionTypeOf))
     if (byType.get(type)?.lastHeartbeatTime !== renewed) byType.delete(type);
   // A pressure and the shortages behind it are one problem.
   const explained = new Map<string, { cause: string; remedy: string }>();

@@ -76,6 +76,11 @@ export const NODE_FAULTS = {
   PressureUnchecked: ['warning', 'cannot evict pods when memory or disk space runs low', CHECK],
   ImageCollectionFailing: ['warning', 'cannot delete unused images', 'Check its container runtime.'],
   RebootWindowIgnored: ['warning', 'ignores its reboot window', 'Remove the cause, or the setting `rebootWindow`.'],
+  FlashWear: [
+    'warning',
+    'wears out its SD card or eMMC',
+    'Move the pool to an SSD (`volumeDevice`), let these pods write less often, or use a storage class with a longer `syncSeconds`.',
+  ],
   ...SHORTAGES,
 } as const satisfies Record<string, ConditionRule>;
 

@@ -26,7 +26,13 @@ export const GIVE_UP = 'volumes.skein.dev/give-up';
 /** An empty value removes a note. */
 export type LeaseNotes = Partial<
   Record<
-    typeof GROUP | typeof FOLLOWERS | typeof COPIED_AT | typeof UNCHANGED | typeof LEFT_BEHIND | typeof GIVE_UP | typeof STOPPED_AT,
+    | typeof GROUP
+    | typeof FOLLOWERS
+    | typeof COPIED_AT
+    | typeof UNCHANGED
+    | typeof LEFT_BEHIND
+    | typeof GIVE_UP
+    | typeof STOPPED_AT,
     string
   >
 >;

@@ -37,6 +37,10 @@ import { keepContainerData, type LeavingContainer } from './trash/container-data
 import { TrashKeeper } from './trash/keeper.js';
 import { PoolTrashDisk } from './trash/pool-trash-disk.js';
 import { DAY_MS } from './trash/trash.js';
+import type { FaultReporter } from '../../api/problems/node-faults.js';
+import { FlashWear } from './pool/flash-wear.js';
+import { PoolWearDisk } from './pool/wear-disk.js';
+import { newestOf } from './replicated/snapshot-number.js';
 import { VolumeUsage } from './usage.js';
 import { lazyHandlers, type NodeCalls, type NodeHandlers } from '../../client/node-calls/calls.js';
 import type { MajorityView } from './replicated/liveness.js';
@@ -75,6 +79,7 @@ export interface NodeVolumes {
 export interface NodeVolumesDeps extends ComponentBase {
   readonly client: Client;
   readonly tokenKeys?: TokenKeys;
+  readonly faults?: FaultReporter;
   /** All nodes; started by the caller. */
   readonly nodes: Informer<Node>;
   readonly calls: NodeCalls;
@@ -161,6 +166,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
       keeper,
       recovery,
       new FileKeeper(known, nodeName),
+      createFlashWear(known, replicated, nodeName),
       nfs,
       ...replicated.services,
       drivers,
@@ -240,6 +246,11 @@ function createUsage(known: PoolParts, replicated: ReplicatedVolumes, csi: CsiVo
   const isCatchingUp = (volume: string) => replicated.replicator.isCatchingUp(volume);
   const onNews = () => usage.noteNews();
   return { usage, space: new SpaceKeeper({ ...known, holds, isCatchingUp, onNews }, nodeName) };
+}
+
+function createFlashWear(known: PoolParts, replicated: ReplicatedVolumes, nodeName: string) {
+  const disk = new PoolWearDisk(known.pool, async (volume) => newestOf(await replicated.list(volume))?.count ?? 0);
+  return new FlashWear({ ...known, disk }, nodeName);
 }
 
 function createCsi(deps: PoolParts, paths: CsiPaths, replicated: ReplicatedVolumes, nodeName: string) {

@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
-import { app, inTurn, restart, ROLLED_OUT, script, type Act, type Suite } from './case.js';
+import { app, claim, inTurn, MOUNT, ON_CLAIM, restart, ROLLED_OUT, script, type Act, type Suite } from './case.js';
 import { LONG_MS } from './shortages.js';
 
 const INJECTORS = ['./machine-injector.mjs', '../../integration/agent/fault-injector.mjs'];
@@ -39,6 +39,8 @@ const FOLLOWER = app(
   },
   { volumes: BORROWED.map((name) => ({ name, hostPath: { path: `/${name}` } })) },
 );
+
+const SCRIBBLER = script('while :; do dd if=/dev/urandom of=/data/file bs=256k count=1 conv=fsync; sleep 1; done');
 
 export const injected: Suite = {
   hosts: 1,
@@ -78,6 +80,13 @@ export const injected: Suite = {
       provoke: inTurn('touch bug-in-engine', restart(1)),
       expect: { NodeImageCollectionFailing: [/Cannot connect to the Docker daemon/, /Check its container runtime/] },
       fix: 'rm bug-in-engine',
+    },
+    {
+      when: "a pod writes to an SD card all the time (the disk's name is injected where the agent reads /sys)",
+      patienceMs: LONG_MS,
+      provoke: `touch on-sd-card; ${claim('skein-local')}${app({ ...SCRIBBLER, ...MOUNT }, ON_CLAIM)}`,
+      expect: { NodeFlashWear: [/GB a day to mmcblk0, for the claims default\/app/, /let these pods write less/] },
+      fix: 'kubectl delete deployment app',
     },
     {
       when: 'a controller loops on one object (injected where its work begins)',

@@ -20,6 +20,7 @@ const bug = () =>
 
 fs.readFileSync = (path, ...rest) => {
   if (path === '/proc/loadavg' && has('bug-in-eviction')) return bug();
+  if (String(path).endsWith('/uevent') && has('on-sd-card')) return 'DEVNAME=mmcblk0p2\n';
   return readFileSync(String(path).startsWith('/proc/sys/') && has(path) ? folder + path : path, ...rest);
 };
 fs.readdirSync = (path, ...rest) =>
