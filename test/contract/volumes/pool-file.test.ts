@@ -16,6 +16,7 @@ import {
   assertLosesNoWriteOnFullDisk,
   assertMoved,
   at,
+  blankDevice,
   cleanups,
   directory,
   disk,
@@ -24,6 +25,7 @@ import {
   fillDisk,
   freeAt,
   keeperOf,
+  killedAt,
   MIB,
   mount,
   newPool,
@@ -210,6 +212,78 @@ import {
       assert.equal((await pool.room('btrfs')).totalBytes, 512 * MIB);
       run('umount', place);
       await assertMoved(device);
+    });
+
+    describe('whose name leads to another disk after a reboot', () => {
+      let name: string;
+      let own: string;
+      let other: string;
+      const leadTo = (device: string) => run('ln', '-sfn', device, name);
+      const signaturesOn = (device: string) => run('wipefs', '--noheadings', '--output', 'TYPE', device);
+      const assertOnOwnDisk = async () => {
+        const pool = newPool(0, { device: name });
+        await pool.btrfs();
+        await pool.moveToDevice();
+        assert.equal(run('findmnt', '-no', 'SOURCE', mount()), own);
+        assert.ok(ROWS.equals(await readFile(at('rows'))));
+      };
+      const move = async (command = systemCommand) => {
+        const pool = newPool(0, { device: name }, command);
+        await pool.btrfs();
+        await pool.moveToDevice();
+      };
+      beforeEach(async () => {
+        own = await poolAndDevice();
+        other = blankDevice('other', 512);
+        name = join(directory, 'sdb');
+        leadTo(own);
+      });
+
+      it('is found by its UUID, and the other disk is neither formatted nor mounted', async () => {
+        await move();
+        leadTo(other);
+        reboot();
+        await assertOnOwnDisk();
+        assert.equal(signaturesOn(other), '');
+        run('mkfs.btrfs', '--quiet', other);
+        reboot();
+        await assertOnOwnDisk();
+      });
+
+      it('is found if an earlier release has moved it, and in the middle of its move', async () => {
+        await assert.rejects(move(killedAt(2)), /killed/);
+        leadTo(other);
+        reboot();
+        await assertOnOwnDisk();
+        await rm(join(root, 'volumes/device'));
+        leadTo(own);
+        await assertOnOwnDisk();
+        leadTo(other);
+        reboot();
+        await assertOnOwnDisk();
+        assert.equal(signaturesOn(other), '');
+      });
+
+      it('is not begun anew while its disk is missing, until the record is deleted', async () => {
+        await move();
+        reboot();
+        run('wipefs', '--quiet', '--all', own);
+        leadTo(other);
+        await assert.rejects(move(), /sdb is left alone: no disk has the pool of this machine.*delete \S+\/device /);
+        assert.equal(signaturesOn(other), '');
+        await rm(join(root, 'volumes/device'));
+        await move();
+        assert.equal(run('findmnt', '-no', 'SOURCE', mount()), other);
+      });
+
+      it('does not move there if its own disk was refused before', async () => {
+        run('mkfs.ext4', '-q', own);
+        await assert.rejects(move(), /holds ext4/);
+        leadTo(other);
+        reboot();
+        await assert.rejects(move(), /sdb is left alone: it was the disk \S+device.img/);
+        assert.equal(signaturesOn(other), '');
+      });
     });
 
     it('stays in its file if the device is too small or holds something', async () => {

@@ -114,8 +114,11 @@ export async function poolAndDevice(megabytes = 512): Promise<string> {
   await disk(1_000);
   await newPool().create('data', 20 * MIB);
   await writeFile(at('rows'), ROWS);
-  run('truncate', '--size', `${megabytes}M`, join(directory, 'device.img'));
-  const device = run('losetup', '--find', '--show', join(directory, 'device.img'));
+  return blankDevice('device', megabytes);
+}
+export function blankDevice(name: string, megabytes: number): string {
+  run('truncate', '--size', `${megabytes}M`, join(directory, `${name}.img`));
+  const device = run('losetup', '--find', '--show', join(directory, `${name}.img`));
   cleanups.push(() => run('losetup', '--detach', device));
   return device;
 }

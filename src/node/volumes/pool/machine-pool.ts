@@ -29,6 +29,7 @@ import { DirectoryPool } from './directory-pool.js';
 import { DirtyLimit } from './dirty-limit.js';
 import { Extents } from './extents.js';
 import { spaceAt } from './file-blocks.js';
+import { PoolDevice } from './pool-device.js';
 import { loopsOf, mountDevice, mountFile } from './pool-disk.js';
 import { PoolFile } from './pool-file.js';
 import { deviceAt, mountedVolumes, unmountEverywhere } from './pool-mounts.js';
@@ -70,6 +71,7 @@ export class MachinePool implements VolumePool, PoolSpace {
   /** Defined while the pool is open, and is a file system of its own. */
   dirtyLimit: DirtyLimit | undefined;
   private readonly file: string;
+  private readonly device: PoolDevice | undefined;
   private readonly move: PoolMove | undefined;
   /** Defined while the pool is open, and has a file. */
   private counters: BtrfsCounters | undefined;
@@ -85,7 +87,10 @@ export class MachinePool implements VolumePool, PoolSpace {
     this.plain = join(directory, 'plain');
     this.mount = poolMountIn(options.root);
     this.file = join(directory, 'pool.img');
-    if (options.device !== undefined) this.move = new PoolMove(this.disk, this.file, options.device);
+    if (options.device !== undefined) {
+      this.device = new PoolDevice(this.disk, options.device, join(directory, 'device'));
+      this.move = new PoolMove(this.disk, this.file, this.device);
+    }
     this.extents = new Extents(deps.command, join(directory, 'extents'));
   }
 
@@ -314,6 +319,7 @@ export class MachinePool implements VolumePool, PoolSpace {
     await mkdir(this.mount, { recursive: true, mode: 0o711 });
     this.poolFile = this.counters = this.dirtyLimit = undefined;
     if (!(await isMountPoint(this.mount))) await this.mountPool();
+    await this.rememberDevice();
     const pool = new BtrfsPool(this.deps.command, this.subvolumes, this.deps.log, this.extents, this);
     await pool.prepare();
     // This is skipped on a file system that others use too.
@@ -335,14 +341,28 @@ export class MachinePool implements VolumePool, PoolSpace {
 
   /** Nothing is mounted over volumes that are in the data directory's own btrfs. */
   private async mountPool(): Promise<void> {
-    const { device } = this.options;
+    const { device } = this;
     const [hasFile, hasSubvolumes] = [await exists(this.file), await exists(this.subvolumes)];
-    if (device !== undefined && !hasFile && !hasSubvolumes) return mountDevice(this.disk, device);
+    if (device !== undefined && !hasFile && !hasSubvolumes) return mountDevice(this.disk, await device.toMount());
     if (await isBtrfs(this.mount)) {
       if (device !== undefined)
-        this.deps.log.warn('ignoring volumeDevice: the volumes are on the btrfs of the data directory', { device });
+        this.deps.log.warn('ignoring volumeDevice: the volumes are on the btrfs of the data directory', {
+          device: device.name,
+        });
     } else if (await this.move?.hasBegun()) await this.move?.mount();
     else await mountFile(this.disk, this.file, () => this.fileSize());
+  }
+
+  /** This also covers a pool that an earlier release has mounted. A full disk must not keep the pool from opening. */
+  private async rememberDevice(): Promise<void> {
+    const { command, log } = this.deps;
+    if (!this.device || (await exists(this.file)) || !(await isMountPoint(this.mount))) return;
+    try {
+      const uuid = await uuidAt(command, this.mount);
+      if (uuid !== undefined && (await this.device.has(uuid))) await this.device.remember(uuid);
+    } catch (error) {
+      log.warn('failed to record the disk of the volume pool', { error: errorText(error) });
+    }
   }
 
   /** A file is resized only if it is the one device of the mounted btrfs. */
