@@ -1,19 +1,33 @@
 /**
  * `skein conflicts --restore` and `--dismiss`: what becomes of the objects that a merge has set aside. A restore
- * replaces no object that exists, so it can be repeated.
+ * replaces no object that exists, and completes those that an interrupted one has created, so it can be repeated.
  */
-import { laterMetadata, planAsNew, type PlannedObject } from '../api/backups/namespace-plan.js';
+import { ownersAmong, planAsNew, type PlannedObject } from '../api/backups/namespace-plan.js';
 import { ApiError, isNotFound } from '../api/errors.js';
 import type { KubeObject, Stored } from '../api/object.js';
 import { CONFIGMAPS } from '../api/resource.js';
 import type { ListedConflict } from '../api/skein/conflicts.js';
 import { SET_ASIDE_NOTE } from '../api/skein/set-aside.js';
 import type { ConfigMap } from '../api/types/core-v1.js';
+import type { ManagedFieldsEntry } from '../api/types/meta-v1.js';
 import type { HttpClient } from '../client/http-client.js';
 import type { CliContext } from './context.js';
 import { CliError, systemText } from './failure.js';
 import { printable } from './printers/printable.js';
 import { ServedResources } from './resources.js';
+
+/** The field manager that creates the objects. An object keeps it until it has its owners and its own managers. */
+const CREATOR = 'skein-unfinished-restore';
+
+const PLACEHOLDER = 'skein.dev/unfinished-restore';
+
+/** A manager is recorded only if it has a field, which an empty object would not give it. */
+const withField = (object: KubeObject): KubeObject =>
+  Object.keys(object.metadata.annotations ?? {}).length > 0
+    ? object
+    : { ...object, metadata: { ...object.metadata, annotations: { [PLACEHOLDER]: 'true' } } };
+
+const isUnfinished = ({ metadata }: KubeObject) => metadata.managedFields?.some(({ manager }) => manager === CREATOR);
 
 function unlessNotFound(error: unknown): undefined {
   if (!isNotFound(error)) throw error;
@@ -51,6 +65,33 @@ async function presentUids(
   return uids;
 }
 
+/** Gives an object its owners and field managers in one write, and keeps those that it has got meanwhile. */
+async function complete(client: HttpClient, served: ServedResources, planned: PlannedObject): Promise<void> {
+  const { resource, object, owners, managers } = planned;
+  const { namespace = '', name = '' } = object.metadata;
+  const uids = await presentUids(client, served, namespace, owners);
+  const present = await client.get(resource, namespace, name).catch(unlessNotFound);
+  if (!present) return;
+  const { uid, ownerReferences: adopters = [], managedFields = [] } = present.metadata;
+  const hasController = adopters.some(({ controller }) => controller);
+  const missing = ownersAmong(owners, uids).filter(
+    (owner) => !(owner.controller && hasController) && !adopters.some((one) => one.uid === owner.uid),
+  );
+  const later = managedFields.filter(({ manager }) => manager !== CREATOR);
+  const entries = [...managers.filter((one) => !later.some((other) => isSameManager(one, other))), ...later];
+  const metadata = {
+    uid,
+    ...(present.metadata.annotations?.[PLACEHOLDER] !== undefined && { annotations: { [PLACEHOLDER]: null } }),
+    ...(missing.length > 0 && { ownerReferences: [...adopters, ...missing] }),
+    // One empty entry clears the list, and an empty list would leave it as it is.
+    managedFields: entries.length > 0 ? entries : [{}],
+  };
+  await client.patch(resource, namespace, name, 'merge', { metadata }).catch(unlessNotFound);
+}
+
+const isSameManager = (a: ManagedFieldsEntry, b: ManagedFieldsEntry) =>
+  a.manager === b.manager && a.operation === b.operation && a.subresource === b.subresource;
+
 /** Returns how many objects were not created because their name is in use. Throws if any was refused. */
 export async function restoreObjects(
   client: HttpClient,
@@ -67,23 +108,17 @@ export async function restoreObjects(
     const { namespace = '', name = '' } = one.object.metadata;
     try {
       const present = await client.get(one.resource, namespace, name).catch(unlessNotFound);
-      if (!present) {
-        await client.create(one.resource, one.object);
-        created.push(one);
-      }
-      context.stdout.write(`${printable(titleOf(one))} ${present ? 'exists, and was left as it is' : 'restored'}\n`);
+      if (!present) await client.create(one.resource, withField(one.object), { fieldManager: CREATOR });
+      const isOwn = !present || isUnfinished(present);
+      if (isOwn) created.push(one);
+      context.stdout.write(`${printable(titleOf(one))} ${isOwn ? 'restored' : 'exists, and was left as it is'}\n`);
     } catch (error) {
       if (!(error instanceof ApiError) || error.code >= 500) throw error;
       refused += 1;
       context.stderr.write(`Warning: ${printable(`${titleOf(one)} was refused: ${systemText(error)}`)}\n`);
     }
   }
-  for (const { resource, object, owners, managers } of created) {
-    const { namespace = '', name = '' } = object.metadata;
-    const uids = await presentUids(client, served, namespace, owners);
-    for (const metadata of laterMetadata(owners, managers, uids).toReversed())
-      await client.patch(resource, namespace, name, 'merge', { metadata });
-  }
+  for (const one of created) await complete(client, served, one);
   if (refused > 0) throw new CliError('some objects were refused: remove the cause, and repeat the command');
   return planned.length - created.length;
 }

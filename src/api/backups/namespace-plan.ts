@@ -162,16 +162,20 @@ function planned(from: StoredObject, object: KubeObject): PlannedObject {
   return { resource, object, uid, owners, managers: managersOf(from.object) };
 }
 
+/** The owners that have a new uid, under that. */
+export const ownersAmong = (owners: PlannedObject['owners'], uids: ReadonlyMap<string, string>): OwnerReference[] =>
+  owners.flatMap((owner) => {
+    const uid = uids.get(owner.uid);
+    return uid === undefined ? [] : [{ ...owner, uid }];
+  });
+
 /** The patches that give a created object its owners, under their new uids, and its field managers. */
 export function laterMetadata(
   owners: PlannedObject['owners'],
   managedFields: PlannedObject['managers'],
   uids: ReadonlyMap<string, string>,
 ): object[] {
-  const ownerReferences = owners.flatMap((owner) => {
-    const uid = uids.get(owner.uid);
-    return uid === undefined ? [] : [{ ...owner, uid }];
-  });
+  const ownerReferences = ownersAmong(owners, uids);
   return [{ ownerReferences }, { managedFields }].filter((patch) => Object.values(patch).flat().length > 0);
 }
 

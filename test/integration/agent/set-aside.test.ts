@@ -4,7 +4,15 @@ import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Writable } from 'node:stream';
 import { promisify } from 'node:util';
+import { ApiError } from '../../../src/api/errors.js';
+import type { ListedConflict } from '../../../src/api/skein/conflicts.js';
+import { systemClock } from '../../../src/base/clock.js';
+import { connect } from '../../../src/cli/connection.js';
+import type { CliContext } from '../../../src/cli/context.js';
+import { restoreObjects } from '../../../src/cli/set-aside.js';
+import type { Json } from '../../e2e/harness/api.js';
 import { localAgents, startTogether, type LocalAgent } from '../../e2e/harness/local-agent.js';
 import { commandLine, MAIN } from '../../e2e/harness/program.js';
 import { waiter } from '../../support/eventually.js';
@@ -83,6 +91,55 @@ describe('objects that a merge sets aside', function () {
     await conflicts('--restore', '-n', 'shop', 'configmap/early');
     const { metadata } = await (await agents[0].open()).get(`${SHOP}/configmaps/early`);
     assert.equal(metadata.ownerReferences, undefined);
+  });
+
+  it('get their owners and field managers when an interrupted restore is repeated', async () => {
+    const api = await agents[0].open();
+    const owner = { apiVersion: 'v1', kind: 'ConfigMap', name: 'owner', uid: 'former' };
+    const managedFields = [
+      {
+        manager: 'helm',
+        operation: 'Apply',
+        apiVersion: 'v1',
+        fieldsType: 'FieldsV1',
+        fieldsV1: { 'f:data': { 'f:a': {} } },
+      },
+    ];
+    const objects = [
+      { metadata: { name: 'empty', ownerReferences: [owner] } },
+      { metadata: { name: 'managed', ownerReferences: [owner], managedFields }, data: { a: 'b' } },
+      { metadata: { name: 'foreign', ownerReferences: [owner] } },
+      { metadata: { name: 'owner', uid: 'former' } },
+    ];
+    const items = objects.map(({ metadata, ...rest }) => {
+      const value = { apiVersion: 'v1', kind: 'ConfigMap', ...rest, metadata: { ...metadata, namespace: 'default' } };
+      return { group: '', resource: 'configmaps', dropped: [{ value }] } as unknown as ListedConflict;
+    });
+    await api.call('POST', CONFIGMAPS, { metadata: { name: 'foreign' } });
+    const silent = new Writable({ write: (_chunk, _encoding, done) => done() });
+    const context = { env: {}, clock: systemClock, stdout: silent, stderr: silent } as unknown as CliContext;
+    const { client } = await connect({ dataDir: agents[0].dataDir }, context);
+    const create: typeof client.create = (resource, object, options) =>
+      object.metadata.name === 'owner'
+        ? Promise.reject(new ApiError(503, 'ServiceUnavailable', 'no leader'))
+        : client.create(resource, object, options);
+    await assert.rejects(
+      restoreObjects(Object.create(client, { create: { value: create } }), items, context),
+      /no leader/,
+    );
+    assert.equal(await restoreObjects(client, items, context), 1);
+    const read = async (name: string) => (await api.get(`${CONFIGMAPS}/${name}`)).metadata;
+    const { uid } = await read('owner');
+    for (const name of ['empty', 'managed']) {
+      const { ownerReferences, annotations = {} } = await read(name);
+      assert.deepEqual([ownerReferences, annotations], [[{ ...owner, uid }], {}]);
+    }
+    assert.deepEqual(
+      (await read('managed')).managedFields.find(({ manager }: Json) => manager === 'helm').fieldsV1,
+      managedFields[0]?.fieldsV1,
+    );
+    assert.equal((await read('foreign')).ownerReferences, undefined);
+    assert.equal(await restoreObjects(client, items, context), 4);
   });
 
   it('are listed with a warning if some are missing', async () => {
