@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { BACKUPSCHEDULES } from '../api/backups/resources.js';
 import { healthOf } from '../api/backups/summary.js';
 import { isForbidden } from '../api/errors.js';
+import type { Stored } from '../api/object.js';
 import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../api/resource.js';
 import { claimsFullness, metricsPathOf, nodesToAsk, usedBytesOf, type Fullness } from '../api/summaries/volume-use.js';
 import { copiesText, volumeSummaries, type VolumeSummary } from '../api/summaries/volumes.js';
@@ -16,6 +17,7 @@ import { addListingOptions, openListing, type ListingFlags } from './listing.js'
 import { columns } from './printers/columns.js';
 import { jsonText } from './printers/documents.js';
 import { printable } from './printers/printable.js';
+import { poolsOf, poolTable } from './volume-pools.js';
 
 const NODES_AT_ONCE = 32;
 const METRICS_TIMEOUT_MS = 5_000;
@@ -23,7 +25,9 @@ const HEADINGS = ['NAMESPACE', 'CLAIM', 'STATE', 'USED', 'SIZE', 'NODE', 'COPIES
 
 export function configureList(command: Command, context: CliContext): void {
   addListingOptions(command.alias('ls'))
-    .description('List claims with their usage, node, copies and last backup')
+    .description(
+      'List claims with their usage, node, copies and last backup, and what takes the room in the pool of each node',
+    )
     .action((flags: ListingFlags) => list(flags, context));
 }
 
@@ -62,7 +66,12 @@ async function list(flags: ListingFlags, context: CliContext): Promise<void> {
   const summaries = volumeSummaries(sources, listing.namespace);
   const fullness = await fullnessAt(nodesToAsk(summaries), listing.client, context);
   const items = summaries.map((one) => ({ ...one, usedBytes: usedBytesOf(one, fullness) }));
-  if (flags.output === 'json') context.stdout.write(jsonText({ items }));
-  else if (items.length === 0) context.stderr.write('No volumes found.\n');
+  // With a namespace, only the pools that have something of it matter.
+  const isWanted = ({ metadata }: Stored) =>
+    listing.namespace === '' || items.some(({ node }) => node === metadata.name);
+  const pools = await poolsOf(nodes?.filter(isWanted) ?? [], listing.client, context);
+  if (flags.output === 'json') return void context.stdout.write(jsonText({ items, pools }));
+  if (items.length === 0) context.stderr.write('No volumes found.\n');
   else context.stdout.write(columns([HEADINGS, ...items.map((one) => rowOf(one, context.clock.nowMs()))]));
+  if (pools.length > 0) context.stdout.write(`\n${poolTable(pools)}`);
 }

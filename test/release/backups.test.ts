@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { backupId, type Manifest } from '../../src/api/backups/catalog.js';
+import { systemClock } from '../../src/base/clock.js';
 import { launchedCommand } from '../../src/platform/host/launcher.js';
 import { Repository } from '../../src/features/backups/node/repository.js';
 import { Restic } from '../../src/features/backups/node/restic.js';
@@ -168,7 +169,7 @@ for (const kind of ['S3', 'SFTP']) {
     const name = { id: backupId(0, 'a'), cluster: 'c', schedule: 's' };
     const data = randomBytes(2 ** 20);
     const open = (signal = new AbortController().signal, more = {}) => {
-      const deps = { command: launchedCommand, scratch: folder, machine: 'this machine' };
+      const deps = { command: launchedCommand, clock: systemClock, scratch: folder, machine: 'this machine' };
       return new Repository(new Restic(deps, server.place, { ...server.credentials, ...more }, signal));
     };
     async function assertIntact(): Promise<void> {

@@ -67,6 +67,8 @@ export class BackupWorld implements BackupActions {
 
   hasMajority = (): boolean => this.h.majority.held();
   holdInstant = (): never => assert.fail('no pod here has two claims');
+  staging = (): never => assert.fail('no restore here replaces data');
+  movedBytes = (): number => 0;
   runHook = (): Promise<void> => Promise.reject(new BackupError('the command failed'));
 
   /** Replaces the objects in the API with those that this state has. */

@@ -1,6 +1,7 @@
 /** The objects of scheduled backups. Both kinds are cluster-scoped, so no role within a namespace reaches them. */
 import type { KubeObject } from '../object.js';
 import type { ResourceRef } from '../resource.js';
+import type { ManagedFieldsEntry } from '../types/meta-v1.js';
 
 export const BACKUP_GROUP = 'backup.skein.dev';
 export const BACKUP_API_VERSION = `${BACKUP_GROUP}/v1`;
@@ -21,6 +22,8 @@ export const BACKUP_ANNOTATION = {
   accepted: `${BACKUP_GROUP}/accepted`,
   /** `true` on a restore. It is no field, because clusters keep the definition that they first got. */
   replace: `${BACKUP_GROUP}/replace`,
+  /** `true` on a restore that replaces data: today's data may be erased if there is no room for both. */
+  allowDataLoss: `${BACKUP_GROUP}/allow-data-loss`,
   /** On a workload of a restored cluster, until its paths are filled. */
   held: `${BACKUP_GROUP}/held`,
   /** On the record of a Compose project that was restored under a new name: the namespaces of its originals. */
@@ -34,6 +37,9 @@ export const BACKUP_ANNOTATION = {
   timeoutSeconds: `${BACKUP_GROUP}/timeout-seconds`,
 } as const;
 
+/** On a restore that replaces data, until the old or the new is in service and nothing staged is left. */
+export const REPLACE_FINALIZER = `${BACKUP_GROUP}/replace`;
+
 /** A failure whose message says all that an operator needs. */
 export class BackupError extends Error {
   constructor(
@@ -45,6 +51,7 @@ export class BackupError extends Error {
       | 'ERR_NO_REPOSITORY'
       | 'ERR_NO_ROOM'
       | 'ERR_PATH_REFUSED'
+      | 'ERR_UNSUPPORTED'
       | 'ERR_UNUSABLE_ARCHIVE' = 'ERR_BACKUP',
   ) {
     super(message);
@@ -191,6 +198,36 @@ export interface Replaced {
   /** The paths that have been replaced, by their `claim`. */
   readonly loaded: readonly string[];
   readonly stopped: readonly StoppedWorkload[];
+  /** Absent in a restore that an earlier release began, which is past the point where it could be taken back. */
+  readonly successors?: readonly Successor[];
+  /** Set before the first data is displaced. From then on the restore only goes forward. */
+  readonly isSwapping?: boolean;
+}
+
+/** The new data of a claim or a path. */
+export interface Successor {
+  /** The name of the claim, or the `claim` of the path. */
+  readonly claim: string;
+  readonly part: Part;
+  /**
+   * `staged`: it is unpacked beside the old data before anything stops. `instead`: it is loaded once the old data on
+   * its node is erased. `later`: it is loaded wherever the new claim is placed. The last two are only read beforehand.
+   */
+  readonly way: 'staged' | 'instead' | 'later';
+  /** Its name while it is staged. */
+  readonly name: string;
+  /** The node that has today's data. */
+  readonly node?: string;
+  readonly path?: string;
+  /** Today's volume, if deleting the claim moves it to the trash. */
+  readonly old?: string;
+  readonly volumeBytes?: number;
+  readonly isDirectory?: boolean;
+  /** The claim to create and its field managers, kept here so that the swap does not need the repository. */
+  readonly object?: KubeObject;
+  readonly managers?: readonly ManagedFieldsEntry[];
+  /** It was staged, or read to its end. */
+  readonly isReady?: boolean;
 }
 
 export interface StoppedWorkload {

@@ -10,12 +10,18 @@ import {
 export const restoreRequest = (
   spec: BackupRestoreSpec & { readonly toNamespace: string },
   replaces: boolean,
+  allowsDataLoss = false,
 ): BackupRestore => ({
   apiVersion: BACKUP_API_VERSION,
   kind: BACKUPRESTORES.kind,
   metadata: {
     generateName: `${spec.toNamespace.slice(0, 50)}-`,
-    ...(replaces && { annotations: { [BACKUP_ANNOTATION.replace]: 'true' } }),
+    ...(replaces && {
+      annotations: {
+        [BACKUP_ANNOTATION.replace]: 'true',
+        ...(allowsDataLoss && { [BACKUP_ANNOTATION.allowDataLoss]: 'true' }),
+      },
+    }),
   },
   spec,
 });

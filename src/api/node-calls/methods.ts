@@ -7,6 +7,7 @@
  * client reports as `ERR_UNSUPPORTED`.
  */
 import { OUTDATED_COPY_HEADER } from '../backups/volume-sources.js';
+import { POOL_USE_PATH } from '../storage/pool-use.js';
 import { TRASH_PATH } from '../storage/trash.js';
 import { ROLE_PATH } from '../workers/protocol.js';
 import type { NodeMethod } from './method.js';
@@ -41,6 +42,8 @@ const ARCHIVE = {
   deadline: { silenceMs: 20 * MINUTE, waitsFor: 'pool' },
   ownConnection: true,
 } as const;
+const STAGED = { name: matching(/^staged-[a-z0-9-]{1,100}$/), path: optional(text) };
+const STAGING = { ...ARCHIVE, body: 'json', parameters: STAGED, maxBytes: 65_536 } as const;
 const LINKED = {
   callers: 'peers',
   body: 'framed',
@@ -51,6 +54,14 @@ const LINKED = {
 const REBOOT_DEADLINE = { answerMs: 5 * SECOND, silenceMs: 5 * SECOND };
 const TRASH = { callers: 'peers', result: { json: anything }, errors: 'Status', deadline: ON_POOL } as const;
 const WORKER = { ...TRASH, callers: 'administrators', deadline: { ...USUAL, waitsFor: 'data-directory' } } as const;
+const POOL_PARTS = {
+  volumes: number,
+  snapshots: number,
+  copies: number,
+  loading: number,
+  trash: number,
+  other: number,
+};
 
 export const NODE_METHODS = {
   /** The kubelet answers this itself. */
@@ -233,6 +244,34 @@ export const NODE_METHODS = {
     maxBytes: 32_768,
   },
 
+  // `api/storage/staging.ts` describes these. With `path`, the data is for a directory of the machine.
+  /** Tells whether `bytes` of new data fit beside the volumes that they replace. */
+  'staging.room': {
+    ...STAGING,
+    route: 'POST /skein/v1/staging/room',
+    parameters: { bytes: number, isDirectory: flag, old: listOf(name) },
+    result: {
+      json: record({ roomBytes: number, safeBytes: number, oldBytes: number, trashBytes: number, keepsOld: flag }),
+    },
+  },
+  /** Stages the files of a tar archive. Returns notes on how they differ from it. */
+  'staging.unpack': {
+    ...STAGING,
+    route: 'POST /skein/v1/staging/unpack',
+    parameters: { ...STAGED, archiveBytes: number, volumeBytes: optional(number), isDirectory: optional(flag) },
+    body: 'framed',
+    result: { json: listOf(text) },
+  },
+  'staging.has': { ...STAGING, route: 'POST /skein/v1/staging/has', result: { json: flag } },
+  /** Puts staged data in the place of the directory, or of the volume for which a claim waits. */
+  'staging.swap': {
+    ...STAGING,
+    route: 'POST /skein/v1/staging/swap',
+    parameters: { ...STAGED, volume: optional(name) },
+    result: { json: record({ isDone: flag, notes: listOf(text) }) },
+  },
+  'staging.discard': { ...STAGING, route: 'POST /skein/v1/staging/discard', result: { status: 204 } },
+
   /** Saves a volume of the called peer to the target of a running backup. A failure is part of the result. */
   'backups.save': {
     callers: 'peers',
@@ -243,6 +282,15 @@ export const NODE_METHODS = {
     maxBytes: 8_192,
     deadline: { ...USUAL, heartbeatMs: 15 * SECOND },
     ownConnection: true,
+  },
+
+  /** The bytes that the called peer has sent to targets and read from them, since its start. */
+  'backups.progress': {
+    callers: 'peers',
+    route: 'GET /skein/v1/volume-backups/progress',
+    parameters: {},
+    result: { json: number },
+    deadline: USUAL,
   },
 
   // The copies of protected volumes for a linked cluster; `copy-store.ts` describes each operation.
@@ -340,6 +388,13 @@ export const NODE_METHODS = {
   },
 
   // The methods below are called for a user, by an API server that forwards the request.
+  /** `pool` is absent on a machine that has no btrfs pool. */
+  'pool.use': {
+    ...TRASH,
+    route: `GET ${POOL_USE_PATH}`,
+    parameters: {},
+    result: { json: record({ pool: optional(record({ ...POOL_PARTS, used: number, free: number })) }) },
+  },
   'trash.list': { ...TRASH, route: `GET ${TRASH_PATH}`, parameters: {} },
   /** Makes an entry the volume of a claim that waits for it on this node. */
   'trash.restore': {

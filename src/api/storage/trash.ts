@@ -56,6 +56,8 @@ export interface TrashRecord {
   readonly reason: string;
   readonly note?: string;
   readonly claim?: TrashOrigin;
+  /** The claim was deleted so that another could take its place, and that one has not been seen with its data yet. */
+  readonly awaitsSuccessor?: boolean;
   /** The time by the node's wall clock. It is for display only. */
   readonly trashedAt: string;
   /** How long agents have run since then, by their monotonic clocks. */

@@ -13,6 +13,7 @@ import { follow, scheduleNamed } from './schedules.js';
 interface Flags extends ConnectionFlags {
   readonly as?: string;
   readonly replace?: boolean;
+  readonly allowDataLoss?: boolean;
   readonly backup?: string;
   readonly schedule?: string;
   readonly wait: boolean;
@@ -28,7 +29,11 @@ export function configureRestore(command: Command, context: CliContext): void {
     .option('--as <namespace[/claim]>', 'Restore it under this name')
     .option(
       '--replace',
-      "Replace only the data: stop the workloads, put today's data in the trash, and start them again",
+      "Replace only the data: unpack it beside today's, stop the workloads, put today's data in the trash, and start them again",
+    )
+    .option(
+      '--allow-data-loss',
+      "With --replace: if there is no room for both, erase today's data once the backup has been verified",
     )
     .option('--backup <id>', 'Backup to restore from (default: the newest that has all of it)')
     .option('--schedule <name>', 'Schedule whose target is read (default: the only one)')
@@ -45,6 +50,7 @@ function placeOf(text: string): { readonly namespace: string; readonly claim: st
 
 async function restore(what: string, flags: Flags, context: CliContext): Promise<void> {
   if (flags.replace && flags.as !== undefined) throw new UsageError('give --replace or --as, not both');
+  if (flags.allowDataLoss && !flags.replace) throw new UsageError('--allow-data-loss needs --replace');
   const [from, to] = [placeOf(what), placeOf(flags.as ?? what)];
   if ((from.claim === undefined) !== (to.claim === undefined))
     throw new UsageError(`--as takes ${from.claim === undefined ? 'a NAMESPACE' : 'NAMESPACE/CLAIM'} here`);
@@ -57,7 +63,10 @@ async function restore(what: string, flags: Flags, context: CliContext): Promise
     ...(from.claim && to.claim ? { claim: from.claim, toClaim: to.claim } : {}),
     ...(flags.backup === undefined ? {} : { backup: flags.backup }),
   };
-  const created = await client.create(BACKUPRESTORES, restoreRequest(wanted, flags.replace === true));
+  const created = await client.create(
+    BACKUPRESTORES,
+    restoreRequest(wanted, flags.replace === true, flags.allowDataLoss),
+  );
   context.stdout.write(`restore "${created.metadata.name}" created\n`);
   if (!flags.wait) return;
   const said = new Set<string>();
@@ -72,7 +81,7 @@ async function restore(what: string, flags: Flags, context: CliContext): Promise
     if (phase !== 'Failed' && message !== undefined) sayOnce(context.stdout, message);
     return isFinished(current) ? current.status : undefined;
   });
-  if (status.objectsSince !== undefined && status.replaced?.claims.length)
+  if (status.objectsSince !== undefined && status.replaced?.claims.length && !flags.allowDataLoss)
     context.stdout.write(`\`skein volume trash list\` shows the data that the claims had before\n`);
   if (status.phase === 'Failed') throw new CliError(printable(status.message ?? 'the restore failed'));
 }

@@ -150,6 +150,8 @@ async function loadVolumes(
     try {
       if (found?.volume?.spec?.csi?.driver !== SKEIN_DRIVER)
         throw new CliError('there is no such claim with a volume of a class of skein');
+      // A move gives up the volume's place and its Lease, so the archive must be good for what follows.
+      if (nodesOfVolume(found.volume).some((node) => moves.has(node))) await checkArchive(join(directory, file));
       const volume = await moved(client, found.volume, moves);
       await client.connection.request({
         method: 'PUT',
@@ -165,6 +167,11 @@ async function loadVolumes(
     }
   }
   if (failed > 0) throw new CliError(`${failed} of ${files.length} claims did not get their files`);
+}
+
+async function checkArchive(file: string): Promise<void> {
+  const { checkedArchive } = await import('../../node/volumes/archives/unpack-plan.js');
+  for await (const _ of checkedArchive(createReadStream(file)));
 }
 
 async function claimsOf(client: HttpClient) {

@@ -59,8 +59,8 @@ export interface RestoredFromTarget extends Restored {
   readonly objects: Pick<NewMachines, 'claims' | 'missing' | 'schedules' | 'workloads'>;
 }
 
-async function open({ command }: TargetDeps, { place, credentials }: TargetAccess, scratch: string) {
-  const deps = { command, scratch, machine: 'this machine' };
+async function open({ command, clock }: TargetDeps, { place, credentials }: TargetAccess, scratch: string) {
+  const deps = { command, clock, scratch, machine: 'this machine' };
   await checkRestic(deps);
   return new Repository(new Restic(deps, place, credentials, new AbortController().signal));
 }

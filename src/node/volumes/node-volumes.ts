@@ -192,9 +192,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
       ...archivesOf(known, replicated, nodeName),
       'archives.hold': ({ volumes: names }) => replicated.instants.hold(names),
       ...nfs.handlers,
-      ...lazyHandlers('trash', async () =>
-        (await import('./trash/server.js')).trashHandlers({ ...deps, node: nodeName, keeper }),
-      ),
+      ...roomHandlers({ ...known, node: nodeName, keeper }),
     },
   };
 }
@@ -292,6 +290,13 @@ const archivesOf = (known: PoolParts, replicated: ReplicatedVolumes, nodeName: s
     unpacked: (volume) => replicated.archives.unpacked(volume),
     loaded: (volume) => replicated.archives.loaded(volume),
   });
+
+/** The methods about what the pool holds beside the volumes. */
+const roomHandlers = (deps: PoolParts & { readonly node: string; readonly keeper: TrashKeeper }): NodeHandlers => ({
+  ...lazyHandlers('pool', async () => (await import('./account/server.js')).poolHandlers(deps)),
+  ...lazyHandlers('staging', async () => (await import('./staging/server.js')).stagingHandlers(deps)),
+  ...lazyHandlers('trash', async () => (await import('./trash/server.js')).trashHandlers(deps)),
+});
 
 function lazyImporter(known: PoolParts, { leases, replicator }: ReplicatedVolumes): Importer['run'] {
   let importer: Importer | undefined;

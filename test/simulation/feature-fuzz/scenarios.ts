@@ -88,6 +88,7 @@ function backups(world: FeatureWorld): Scenario {
     [kinds.NAMESPACES, kinds.PERSISTENTVOLUMES, kinds.PERSISTENTVOLUMECLAIMS, kinds.PODS].flatMap((kind) =>
       world.list<KubeObject>(kind).map((object) => ({ ...kind, object })),
     );
+  const refuse = () => Promise.reject(new Error('nothing is staged'));
   const target: Partial<OpenTarget> = {
     list: () => Promise.resolve([]),
     removeStaleLocks: done,
@@ -99,6 +100,8 @@ function backups(world: FeatureWorld): Scenario {
     clusterId: 'c',
     hasMajority: () => true,
     runHook: done,
+    movedBytes: () => 0,
+    staging: () => ({ room: refuse, has: refuse, swap: refuse, discard: done, purge: done }),
     holdInstant: () => Promise.resolve([]),
     open: () => Promise.resolve(target as OpenTarget),
   };

@@ -4,8 +4,9 @@
  */
 import type { BackupName, Manifest, Problem, StoredBackup } from '../../../api/backups/catalog.js';
 import type { StoredObject } from '../../../api/backups/contents.js';
-import type { BackupTarget, NotedPart, Part, SavedPath } from '../../../api/backups/resources.js';
+import type { BackupTarget, NotedPart, Part, SavedPath, Successor } from '../../../api/backups/resources.js';
 import type { HostPath } from '../../../api/backups/host-paths.js';
+import type { StagingRoom } from '../../../api/storage/staging.js';
 import type { Hook } from './hooks.js';
 import type { HeldVolume } from '../../../api/backups/volume-sources.js';
 
@@ -60,15 +61,33 @@ export interface OpenTarget {
    */
   loadVolume(part: Part, node: string, volume: string): Promise<string | undefined>;
   loadImages(part: Part, blobs: ReadonlyMap<string, number>): Promise<void>;
+  /** Reads an archive to its end. Throws unless it is what was saved, and can be unpacked. */
+  verify(part: Part): Promise<void>;
+  /** Unpacks it on its node. Resolves with notes for the user, and throws as {@link Staging} does. */
+  stage(successor: Successor): Promise<readonly string[]>;
+}
+
+/** The staged data on the nodes. Throws `ERR_NO_ROOM`, or `ERR_UNSUPPORTED` for a node of an earlier release. */
+export interface Staging {
+  room(node: string, wanted: { bytes: number; isDirectory: boolean; old: readonly string[] }): Promise<StagingRoom>;
+  has(successor: Successor): Promise<boolean>;
+  /** Resolves with notes, or with undefined if the staged data is gone. A claim's successor becomes `volume`. */
+  swap(successor: Successor, volume?: string): Promise<readonly string[] | undefined>;
+  discard(successor: Successor): Promise<void>;
+  /** Erases what the node's trash has of a volume. */
+  purge(node: string, volume: string): Promise<void>;
 }
 
 export interface BackupActions {
   readonly clusterId: string;
   /** Whether this part of the cluster has a majority of the registered peers. */
   hasMajority(): boolean;
+  /** A gauge of the bytes that have gone to targets or come from them, also on the peers that save a volume. */
+  movedBytes(): number;
   /** Reads the target's Secret. The signal interrupts all that is done with the result. */
   open(target: BackupTarget, signal: AbortSignal): Promise<OpenTarget>;
   /** Takes snapshots of one instant, of those volumes for which the node can. Each is saved by its alias. */
   holdInstant(node: string, volumes: readonly string[], signal: AbortSignal): Promise<readonly HeldVolume[]>;
   runHook(hook: Hook, signal: AbortSignal): Promise<void>;
+  staging(signal: AbortSignal): Staging;
 }

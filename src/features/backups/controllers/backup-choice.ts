@@ -1,5 +1,11 @@
 /** Chooses the backup that a BackupRestore uses, and explains why it is not a newer one. */
-import { candidates, problemText, type Manifest, type Problem } from '../../../api/backups/catalog.js';
+import {
+  candidates,
+  problemText,
+  type Manifest,
+  type Problem,
+  type StoredBackup,
+} from '../../../api/backups/catalog.js';
 import { BackupError, type BackupRestoreSpec } from '../../../api/backups/resources.js';
 import type { OpenTarget } from './actions.js';
 import { firstFew } from './clean-up.js';
@@ -10,6 +16,7 @@ const MAX_EXPLAINED = 5;
 
 export interface Choice {
   readonly id: string;
+  readonly backup: StoredBackup;
   readonly manifest: Manifest;
   /** Sentences about the newer backups. */
   readonly passedOver: readonly string[];
@@ -34,10 +41,10 @@ export async function chooseBackup(target: OpenTarget, cluster: string, spec: Ba
   const what = claim === undefined ? `the namespace ${namespace}` : `the claim ${namespace}/${claim}`;
   const found = candidates(await target.list(), named, cluster);
   const reasons: string[] = [];
-  const choiceAt = (at: number, manifest: Manifest): Choice => {
+  const choiceAt = (at: number, backup: StoredBackup, manifest: Manifest): Choice => {
     const explained = reasons.slice(0, Math.min(at, MAX_EXPLAINED));
     const more = at > explained.length ? [`${at - explained.length} more newer backups were passed over`] : [];
-    return { id: found[at]?.id ?? '', manifest, passedOver: [...explained, ...more] };
+    return { id: backup.id, backup, manifest, passedOver: [...explained, ...more] };
   };
   let withWarnings: Choice | undefined;
   for (const [at, backup] of found.entries()) {
@@ -47,8 +54,8 @@ export async function chooseBackup(target: OpenTarget, cluster: string, spec: Ba
     if (reasons.length >= MAX_MANIFESTS_READ) break;
     const manifest = await target.manifestOf(backup);
     const [hasIt, problems] = [has(manifest, spec), problemsOf(manifest, spec)];
-    if (hasIt && (named !== undefined || problems.length === 0)) return choiceAt(at, manifest);
-    if (hasIt && problems.every(({ isWarning }) => isWarning)) withWarnings ??= choiceAt(at, manifest);
+    if (hasIt && (named !== undefined || problems.length === 0)) return choiceAt(at, backup, manifest);
+    if (hasIt && problems.every(({ isWarning }) => isWarning)) withWarnings ??= choiceAt(at, backup, manifest);
     const why = problems.length > 0 ? firstFew(problems.map(problemText)) : `it does not have ${what}`;
     reasons.push(`the newer backup ${backup.id} was passed over: ${why}`);
   }

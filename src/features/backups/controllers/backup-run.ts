@@ -47,12 +47,14 @@ import type { ConfigMap, PersistentVolume, PersistentVolumeClaim, Pod } from '..
 import type { Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import { groupBy } from '../../../base/group-by.js';
+import { watchProgress } from '../../../base/progress.js';
 import type { Client } from '../../../client/client.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import type { Majority } from '../../../control/controllers/majority.js';
 import { isPodTerminated } from '../../../control/controllers/pod-state.js';
 import type { BackupActions, OpenTarget, VolumeJob } from './actions.js';
 import { hookOf, NAMESPACE_HOOK_SECONDS } from './hooks.js';
+import { RENEWING_BYTES } from './retention.js';
 
 export interface BackupRunDeps {
   readonly client: Client;
@@ -64,8 +66,9 @@ export interface BackupRunDeps {
   readonly signal: AbortSignal;
 }
 
-/** The time limit for all volumes of one namespace together, so that the others are saved before the run's deadline. */
+/** The time for all volumes of one namespace together, so that the others are saved too. Progress renews it. */
 const NAMESPACE_VOLUME_HOURS = 12;
+const NAMESPACE_VOLUME_MS = NAMESPACE_VOLUME_HOURS * 3_600_000;
 
 /** `hasCompany`: a pod uses the directory together with other data, which is saved at another instant. */
 const flawOf = (note: ArchiveNote | undefined, hasCompany: boolean) =>
@@ -276,14 +279,17 @@ export class BackupRun {
   }
 
   private async savePart(namespace: string, save: (overdue: AbortSignal) => Promise<NotedPart>): Promise<NotedPart> {
-    const { clock, signal } = this.deps;
+    const { actions, clock, signal } = this.deps;
     signal.throwIfAborted();
     const [spentMs, beganMs] = [this.volumeMs.get(namespace) ?? 0, clock.monotonicMs()];
-    const leftMs = NAMESPACE_VOLUME_HOURS * 3_600_000 - spentMs;
+    const leftMs = NAMESPACE_VOLUME_MS - spentMs;
     const tooLong = new BackupError(`the namespace has used its ${NAMESPACE_VOLUME_HOURS} hours for volumes`);
     if (leftMs <= 0) throw tooLong;
     const overdue = new AbortController();
-    const cancel = clock.timer(leftMs, () => overdue.abort(tooLong));
+    const beganBytes = actions.movedBytes();
+    const leastBytes = (RENEWING_BYTES * leftMs) / NAMESPACE_VOLUME_MS;
+    const patience = { stallMs: leftMs, leastBytes, gauge: () => actions.movedBytes() };
+    const { end: cancel } = watchProgress(clock, patience, () => overdue.abort(tooLong));
     try {
       const part = await save(overdue.signal);
       // The node took the directory for a quiet one. It now sees the change, and copies the directory first.
@@ -292,7 +298,9 @@ export class BackupRun {
       throw overdue.signal.aborted ? tooLong : error;
     } finally {
       cancel();
-      this.volumeMs.set(namespace, spentMs + clock.monotonicMs() - beganMs);
+      const earnedMs = ((actions.movedBytes() - beganBytes) / RENEWING_BYTES) * NAMESPACE_VOLUME_MS;
+      const usedMs = Math.max(0, spentMs + clock.monotonicMs() - beganMs - earnedMs);
+      this.volumeMs.set(namespace, overdue.signal.aborted ? Infinity : usedMs);
     }
   }
 

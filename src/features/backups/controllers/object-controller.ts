@@ -23,7 +23,7 @@ export interface ObjectControllerOptions<T extends KubeObject> {
   readonly informer: Informer<T>;
   /** Whether a change of an object starts a step at once. Its creation always does. */
   readonly followsChanges: boolean;
-  /** `signal` is aborted when the controller stops or the object is deleted. */
+  /** `signal` is aborted when the controller stops, and when the object's deletion begins or ends. */
   readonly step: (object: Stored<T>, signal: AbortSignal) => Promise<ReconcileResult | void>;
 }
 
@@ -34,11 +34,14 @@ export function objectController<T extends KubeObject>(
   const controller = new Controller(deps, { name, workers: 4, waitFor: [informer], reconcile });
   /** By uid. */
   const stepping = new Map<string | undefined, AbortController>();
+  const interrupt = (uid: string) => stepping.get(uid)?.abort(new BackupError(`the ${resource.kind} was deleted`));
   informer.addHandler({
     onUpsert({ metadata }, previous) {
-      if (followsChanges || previous?.metadata.uid !== metadata.uid) controller.queue.add(metadata.name);
+      const isDeleted = metadata.deletionTimestamp !== undefined && !previous?.metadata.deletionTimestamp;
+      if (isDeleted) interrupt(metadata.uid);
+      if (followsChanges || isDeleted || previous?.metadata.uid !== metadata.uid) controller.queue.add(metadata.name);
     },
-    onDelete: ({ metadata }) => stepping.get(metadata.uid)?.abort(new BackupError(`the ${resource.kind} was deleted`)),
+    onDelete: ({ metadata }) => interrupt(metadata.uid),
   });
 
   async function reconcile(key: string, stopped: AbortSignal): Promise<ReconcileResult | void> {

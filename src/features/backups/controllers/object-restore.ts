@@ -4,13 +4,20 @@
  */
 import { restoreWarning, type Manifest, type StoredBackup } from '../../../api/backups/catalog.js';
 import { isOf, objectsOf, type StoredObject } from '../../../api/backups/contents.js';
-import { BackupError, type BackupRestore, type RestoredClaim } from '../../../api/backups/resources.js';
+import { BackupError, type BackupRestore, type RestoredClaim, type Successor } from '../../../api/backups/resources.js';
 import { isRestoredClaim } from '../../../api/backups/restored-claims.js';
 import { ApiError, isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import type { KubeObject, Stored } from '../../../api/object.js';
 import { blobsOf, RECORD_LABEL, recordOf, toConfigMap } from '../../../api/registry/records.js';
-import { CONFIGMAPS, NAMESPACES, PERSISTENTVOLUMES, type ResourceRef } from '../../../api/resource.js';
+import {
+  CONFIGMAPS,
+  NAMESPACES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  type ResourceRef,
+} from '../../../api/resource.js';
 import { isNetworkLabel } from '../../../api/skein/compose-networks.js';
+import { ANNOTATION } from '../../../api/storage/claims.js';
 import type { ConfigMap, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import { errorText } from '../../../base/log.js';
 import type { Client } from '../../../client/client.js';
@@ -25,11 +32,27 @@ import {
   type PlannedObject,
 } from '../../../api/backups/namespace-plan.js';
 
-export const find = (client: Client, resource: ResourceRef, namespace: string | undefined, name: string) =>
+export const find = <T extends KubeObject>(
+  client: Client,
+  resource: ResourceRef<T>,
+  namespace: string | undefined,
+  name: string,
+) =>
   client.get(resource, namespace ?? '', name).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
     return undefined;
   });
+
+/** The warnings about what the backup lacks of the data that is asked for. */
+export function gapsIn(manifest: Manifest, spec: BackupRestore['spec']): string[] {
+  const unsaved = (manifest.unsaved ?? []).filter(
+    (one) => one.namespace === spec.namespace && spec.claim === undefined,
+  );
+  return [
+    ...problemsOf(manifest, spec).map(restoreWarning),
+    ...unsaved.map(({ what }) => `the backup does not hold ${what}`),
+  ];
+}
 
 export class ObjectRestore {
   readonly claims: RestoredClaim[] = [];
@@ -42,15 +65,14 @@ export class ObjectRestore {
 
   constructor(
     private readonly client: Client,
-    private readonly target: OpenTarget,
     private readonly restore: Stored<BackupRestore>,
   ) {}
 
-  async run(backup: StoredBackup): Promise<void> {
+  async run(target: OpenTarget, backup: StoredBackup): Promise<void> {
     const { spec, metadata } = this.restore;
     const { namespace = '', toNamespace = namespace } = spec;
-    const manifest = await this.target.manifestOf(backup);
-    const stored = await this.target.objectsOf(backup, (one) => concerns(one, namespace));
+    const manifest = await target.manifestOf(backup);
+    const stored = await target.objectsOf(backup, (one) => concerns(one, namespace));
     const [original = { metadata: {} }] = objectsOf(stored, NAMESPACES);
     const wanted = placed(original, undefined, toNamespace);
     // On the original's shared networks, a copy would get a part of its requests and write to its database.
@@ -62,24 +84,39 @@ export class ObjectRestore {
     if (home.isNew) await this.setMetadata(NAMESPACES, home.object, [], managersOf(original));
     const isReplacing = this.restore.status?.replaced !== undefined;
     const isWhole = spec.claim === undefined && !isReplacing;
-    if (isWhole) await this.restoreImages(stored, manifest, home.object);
+    if (isWhole) await this.restoreImages(target, stored, manifest, home.object);
     const plan = planNamespace(stored, manifest, metadata.name, spec);
     // A path that was replaced is on its machine by now, and needs no claim.
     const paths = new Set(this.restore.status?.replaced?.loaded);
     const objects = isReplacing
       ? plan.objects.filter(({ volume }) => volume && !paths.has(volume.claim))
       : plan.objects;
-    const unsaved = (manifest.unsaved ?? []).filter((one) => one.namespace === namespace && spec.claim === undefined);
-    this.warnings.push(
-      ...problemsOf(manifest, spec).map(restoreWarning),
-      ...unsaved.map(({ what }) => `the backup does not hold ${what}`),
-      ...(isReplacing ? [] : plan.warnings),
-    );
+    this.warnings.push(...gapsIn(manifest, spec), ...(isReplacing ? [] : plan.warnings));
     if (isWhole && toNamespace === namespace) {
-      const { filled, warnings } = await fillPaths(this.client, this.target, manifest, namespace);
+      const { filled, warnings } = await fillPaths(this.client, target, manifest, namespace);
       this.filledPaths = filled;
       this.warnings.push(...warnings);
     }
+    await this.createAll(objects);
+  }
+
+  /** Creates the claims that take the place of deleted ones, each on the node that has its data or the room for it. */
+  async createClaims(successors: readonly Successor[]): Promise<void> {
+    const { namespace = '' } = this.restore.spec;
+    const objects = successors.flatMap(({ claim, object, managers = [], part, way, node = '' }): PlannedObject[] => {
+      if (!object) return [];
+      const annotations = {
+        ...object.metadata.annotations,
+        ...(way !== 'later' && { [ANNOTATION.selectedNode]: node }),
+      };
+      const selected = { ...object, metadata: { ...object.metadata, annotations } };
+      const volume = { ...part, namespace, claim, node };
+      return [{ resource: PERSISTENTVOLUMECLAIMS, object: selected, uid: '', owners: [], managers, volume }];
+    });
+    await this.createAll(objects);
+  }
+
+  private async createAll(objects: readonly PlannedObject[]): Promise<void> {
     const created: PlannedObject[] = [];
     for (const planned of objects) if (await this.create(planned)) created.push(planned);
     for (const { resource, object, owners, managers } of created)
@@ -87,6 +124,7 @@ export class ObjectRestore {
   }
 
   private async restoreImages(
+    target: OpenTarget,
     stored: readonly StoredObject[],
     { images }: Manifest,
     { metadata }: Stored,
@@ -95,7 +133,7 @@ export class ObjectRestore {
     const records = objectsOf<ConfigMap>(stored, CONFIGMAPS).flatMap((map) => recordOf(map) ?? []);
     const own = records.filter(({ repository }) => repository.namespace === this.restore.spec.namespace);
     if (own.length === 0 || !images) return;
-    await this.target.loadImages(images, blobsOf(own));
+    await target.loadImages(images, blobsOf(own));
     // A tag must not name a manifest that is not there yet.
     for (const record of own.sort((a, b) => Number(a.kind === 'tag') - Number(b.kind === 'tag'))) {
       const path = namespace + record.repository.path.slice(record.repository.namespace.length);
@@ -186,7 +224,7 @@ const isBlank = ({ metadata, ...rest }: KubeObject) =>
 /** Whether trying again would get the same answer. */
 const isRefusal = (error: unknown) => error instanceof ApiError && error.code < 500 && error.code !== 429;
 
-function concerns(stored: StoredObject, namespace: string): boolean {
+export function concerns(stored: StoredObject, namespace: string): boolean {
   const { metadata } = stored.object;
   if (isOf(stored, NAMESPACES)) return metadata.name === namespace;
   return (

@@ -4,7 +4,7 @@
  * | phase | done in it |
  * |---|---|
  * | none | the backup is chosen; a failure here is final, since nothing has been changed |
- * | `RestoringObjects` | data that is replaced goes to the trash. The namespace, its images and its objects are created; it fails if there is nothing to create |
+ * | `RestoringObjects` | data is replaced as `replacement.ts` says. The namespace, its images and its objects are created; it fails if there is nothing to create |
  * | `WaitingForNodes` | nothing, until `minNodes` are ready |
  * | `RestoringVolumes` | the data of each claim, and of each path of a whole cluster, is sent to its node; failures are retried. It fails in the end if an archive was unusable, or no claim got its data |
  */
@@ -15,9 +15,10 @@ import {
   BackupError,
   BACKUPRESTORES,
   hasBackupCode,
+  isFinished,
+  REPLACE_FINALIZER,
   type BackupRestore,
   type BackupRestoreStatus,
-  type Replaced,
   type RestoredClaim,
 } from '../../../api/backups/resources.js';
 import { isNotFound } from '../../../api/errors.js';
@@ -35,15 +36,18 @@ import { chooseBackup, problemsOf } from './backup-choice.js';
 import { holdsVolumes, planRestoredClaim } from './claim-plan.js';
 import { advancePaths, type Failures } from './cluster-paths.js';
 import { objectController, type BackupControllerDeps } from './object-controller.js';
-import { find, ObjectRestore } from './object-restore.js';
-import { planReplacement, Replacement } from './replacement.js';
-import { writeStatus } from './status.js';
+import { find, gapsIn, ObjectRestore } from './object-restore.js';
+import { planReplacement } from './replacement-plan.js';
+import { Replacement } from './replacement.js';
+import { setFinalizer, writeStatus } from './status.js';
+import { isStagedVolume, Successors } from './successors.js';
 
 const LOOK_MS = 1_000;
 const RETRY_MS = 20_000;
 /** The time allowed for controllers to create the pods that decide where claims are placed. */
 const SETTLE_MS = 15_000;
 const MAX_WARNINGS = 100;
+const NOT_REPLACED = 'nothing was replaced';
 
 /** What is remembered of a restore while this controller runs. Without it, a step is repeated. */
 interface Progress {
@@ -60,6 +64,13 @@ interface Progress {
 const update = ({ client }: BackupControllerDeps, restore: Stored<BackupRestore>, status: BackupRestoreStatus) =>
   writeStatus(client, BACKUPRESTORES, restore, status);
 
+function replacementOf(deps: BackupControllerDeps, restore: Stored<BackupRestore>, signal: AbortSignal) {
+  const { client, actions } = deps;
+  const replaced = restore.status?.replaced;
+  const open = () => actions.open(restore.spec.target, signal);
+  return replaced && new Replacement({ client, open, staging: actions.staging(signal) }, restore, replaced);
+}
+
 export function restoreController(deps: BackupControllerDeps, informer: Informer<BackupRestore>): Controller {
   const { events } = deps;
   const progress = new Map<string | undefined, Progress>();
@@ -67,7 +78,10 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
 
   async function advance(restore: Stored<BackupRestore>, signal: AbortSignal): Promise<ReconcileResult | void> {
     const phase = restore.status?.phase;
-    if (phase === 'Completed' || phase === 'Failed') return void progress.delete(restore.metadata.uid);
+    if (isFinished(restore) || (restore.metadata.deletionTimestamp && !(await mustGoOn(deps, restore, signal)))) {
+      progress.delete(restore.metadata.uid);
+      return release(deps, restore, signal);
+    }
     const state = progress.get(restore.metadata.uid) ?? {
       loaded: new Map(),
       failures: new Map(),
@@ -76,9 +90,10 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
     };
     progress.set(restore.metadata.uid, state);
     try {
-      const replaced = phase === 'RestoringObjects' && !restore.status?.objectsSince && restore.status?.replaced;
+      const replaced =
+        phase === 'RestoringObjects' && !restore.status?.objectsSince && replacementOf(deps, restore, signal);
       if (phase === undefined) await choose(deps, restore, signal);
-      else if (replaced) await makeRoom(deps, restore, replaced, signal);
+      else if (replaced) await replace(deps, restore, replaced, signal);
       else if (phase === 'RestoringObjects') await restoreObjects(deps, restore, signal);
       else if (phase === 'WaitingForNodes') await awaitNodes(deps, restore);
       else await restoreVolumes(deps, restore, state, signal);
@@ -117,35 +132,76 @@ async function choose(deps: BackupControllerDeps, restore: Stored<BackupRestore>
   if (!replaces && toClaim !== undefined && (await find(client, PERSISTENTVOLUMECLAIMS, toNamespace, toClaim)))
     throw new BackupError(`the claim ${toNamespace}/${toClaim} exists: add --replace, or restore under another name`);
   const target = await actions.open(spec.target, signal);
-  const { id, passedOver, manifest } = await chooseBackup(target, actions.clusterId, spec);
+  const { id, passedOver, manifest, backup } = await chooseBackup(target, actions.clusterId, spec);
   const status = { phase: 'RestoringObjects', backup: id, message: restoringText(id), warnings: passedOver } as const;
   if (!replaces) return update(deps, restore, status);
   // Only the user can weigh older data against doubtful data.
   const doubts = [...passedOver, ...problemsOf(manifest, spec).map(restoreWarning)];
   if (spec.backup === undefined && doubts.length > 0) {
-    const message = `nothing was replaced, because the newest backup has a problem: name one with --backup, such as ${id}`;
+    const message = `${NOT_REPLACED}, because the newest backup has a problem: name one with --backup, such as ${id}`;
     return fail(deps, restore, message, { warnings: doubts.slice(0, MAX_WARNINGS) });
   }
-  const { replaced, warnings } = await planReplacement(client, restore, manifest);
-  await update(deps, restore, { ...status, replaced, warnings: warnings.slice(0, MAX_WARNINGS) });
+  const plan = await planReplacement(client, restore, { target, backup, manifest });
+  const { successors, warnings: shortages } = await new Successors(
+    { client, staging: actions.staging(signal) },
+    restore,
+  )
+    .fit(plan.replaced.successors ?? [])
+    .catch((error: unknown) => {
+      throw new BackupError(`${NOT_REPLACED}: ${errorText(error)}`);
+    });
+  const warnings = [...shortages, ...plan.warnings, ...gapsIn(manifest, spec)].slice(0, MAX_WARNINGS);
+  await setFinalizer(client, BACKUPRESTORES, restore, REPLACE_FINALIZER, true);
+  await update(deps, restore, { ...status, replaced: { ...plan.replaced, successors }, warnings });
 }
 
-async function makeRoom(
+/** A restore that is deleted in the middle of its swap still gives the workloads their claims and the staged data. */
+async function mustGoOn(deps: BackupControllerDeps, restore: Stored<BackupRestore>, signal: AbortSignal) {
+  const { client, actions } = deps;
+  const { phase, replaced, claims = [] } = restore.status ?? {};
+  if (!replaced || replacementOf(deps, restore, signal)?.canTurnBack) return false;
+  if (phase === 'RestoringObjects') return true;
+  const staging = actions.staging(signal);
+  for (const { namespace, name, uid } of claims) {
+    const claim = await find(client, PERSISTENTVOLUMECLAIMS, namespace, name);
+    const node = claim?.metadata.annotations?.[ANNOTATION.selectedNode];
+    const staged = claim?.metadata.uid === uid && !isFullyBound(claim) && stagedFor(restore, name, node);
+    // error-exempt: the next step reports it, and looks for another node if this one is not ready.
+    if (staged && (await staging.has(staged).catch(() => true))) return true;
+  }
+  return false;
+}
+
+const stagedFor = ({ status }: BackupRestore, claim: string, node: string | undefined) =>
+  status?.replaced?.successors?.find((one) => isStagedVolume(one) && one.claim === claim && one.node === node);
+
+/** Cleans up after a restore that has ended, or is deleted. */
+async function release(deps: BackupControllerDeps, restore: Stored<BackupRestore>, signal: AbortSignal): Promise<void> {
+  if (!restore.metadata.finalizers?.includes(REPLACE_FINALIZER)) return;
+  const replacement = replacementOf(deps, restore, signal);
+  if (!isFinished(restore) && replacement?.canTurnBack) await replacement.startWorkloads();
+  if (replacement) await update(deps, restore, { warnings: await replacement.discard() });
+  signal.throwIfAborted();
+  await setFinalizer(deps.client, BACKUPRESTORES, restore, REPLACE_FINALIZER, false);
+}
+
+async function replace(
   deps: BackupControllerDeps,
   restore: Stored<BackupRestore>,
-  replaced: Replaced,
+  replacement: Replacement,
   signal: AbortSignal,
 ): Promise<void> {
-  const { client, clock, actions } = deps;
-  const replacement = new Replacement(client, restore, replaced);
+  let message: string | undefined;
   try {
-    const message = await replacement.clear(() => actions.open(restore.spec.target, signal));
-    await update(deps, restore, message === undefined ? { objectsSince: rfc3339(clock.nowMs()) } : { message });
+    message = await replacement.advance();
   } catch (error) {
-    if (!hasBackupCode(error, 'ERR_PATH_REFUSED')) throw error;
+    const { canTurnBack } = replacement;
+    if (signal.aborted || !(canTurnBack || hasBackupCode(error, 'ERR_PATH_REFUSED'))) throw error;
     await replacement.startWorkloads();
-    await fail(deps, restore, errorText(error));
+    const why = canTurnBack ? `${NOT_REPLACED}: ${errorText(error)}` : errorText(error);
+    return fail(deps, restore, why, { warnings: await replacement.discard() });
   }
+  await update(deps, restore, message === undefined ? { objectsSince: rfc3339(deps.clock.nowMs()) } : { message });
 }
 
 async function restoreObjects(
@@ -154,16 +210,22 @@ async function restoreObjects(
   signal: AbortSignal,
 ): Promise<void> {
   const { client, clock, actions } = deps;
-  const target = await actions.open(restore.spec.target, signal);
-  const work = new ObjectRestore(client, target, restore);
-  const backups = await target.list();
-  await update(deps, restore, { objectsSince: restore.status?.objectsSince ?? rfc3339(clock.nowMs()) });
-  work.warnings.push(...(restore.status?.warnings ?? []));
-  for (const backup of candidates(backups, restore.status?.backup).slice(0, 1)) await work.run(backup);
-  const { claims, warnings, created } = work;
   const { replaced } = restore.status ?? {};
+  const work = new ObjectRestore(client, restore);
+  work.warnings.push(...(restore.status?.warnings ?? []));
+  // Without anything to displace, the namespace itself may be missing.
+  if (replaced?.successors && replaced.claims.length + replaced.stopped.length > 0)
+    await work.createClaims(replaced.successors);
+  else {
+    const target = await actions.open(restore.spec.target, signal);
+    const backups = await target.list();
+    await update(deps, restore, { objectsSince: restore.status?.objectsSince ?? rfc3339(clock.nowMs()) });
+    for (const backup of candidates(backups, restore.status?.backup).slice(0, 1)) await work.run(target, backup);
+  }
+  const { claims, created } = work;
+  const warnings = [...new Set(work.warnings)];
   // Their pods wait until the new claims have their data.
-  if (replaced) await new Replacement(client, restore, replaced).startWorkloads();
+  await replacementOf(deps, restore, signal)?.startWorkloads();
   const restoredPaths = replaced?.loaded.length ?? work.filledPaths;
   const more = warnings.length > MAX_WARNINGS ? [`and ${warnings.length - MAX_WARNINGS} more`] : [];
   const phase = (restore.spec.minNodes ?? 0) > 1 ? 'WaitingForNodes' : 'RestoringVolumes';
@@ -310,8 +372,12 @@ async function load(
 ) {
   const { clock, actions, events } = deps;
   try {
-    const target = await actions.open(restore.spec.target, signal);
-    const notes = await target.loadVolume(wanted.part, node, `pvc-${wanted.uid}`);
+    const volume = `pvc-${wanted.uid}`;
+    const staged = stagedFor(restore, wanted.name, node);
+    const isSwapped = staged !== undefined && (await actions.staging(signal).swap(staged, volume)) !== undefined;
+    const notes = isSwapped
+      ? undefined
+      : await (await actions.open(restore.spec.target, signal)).loadVolume(wanted.part, node, volume);
     state.loaded.set(wanted.uid, node);
     state.failures.delete(wanted.uid);
     const { warnings = [] } = restore.status ?? {};

@@ -15,8 +15,10 @@ import type { StoredBackup } from '../../../api/backups/catalog.js';
 import { RETENTION_PERIODS, type Retention } from '../../../api/backups/resources.js';
 
 const DAY_MS = 86_400_000;
-/** A run is interrupted after this time. */
+/** A run is interrupted when it has not moved {@link RENEWING_BYTES} in this time. */
 export const RUN_DEADLINE_MS = DAY_MS;
+/** A run, and a namespace in it, get their time again for each such amount. */
+export const RENEWING_BYTES = 2 ** 30;
 
 /** In UTC. Weeks begin on Monday; 1 January 1970 was a Thursday. */
 const PERIOD_OF: Readonly<Record<keyof Retention, (backup: StoredBackup) => string | number>> = {

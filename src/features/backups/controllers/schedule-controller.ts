@@ -19,13 +19,14 @@ import { counted, oneLine } from '../../../api/problems/text.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import { safeSuffix } from '../../../base/random.js';
+import { watchProgress } from '../../../base/progress.js';
 import type { Controller, ReconcileResult } from '../../../client/controller.js';
 import type { Informer } from '../../../client/informer.js';
 import type { OpenTarget } from './actions.js';
 import { BackupRun } from './backup-run.js';
 import { cleanUp, firstFew } from './clean-up.js';
 import { objectController, type BackupControllerDeps } from './object-controller.js';
-import { RUN_DEADLINE_MS } from './retention.js';
+import { RENEWING_BYTES, RUN_DEADLINE_MS } from './retention.js';
 import { planSchedule, type RunKind } from './schedule-plan.js';
 import { writeStatus } from './status.js';
 
@@ -87,7 +88,10 @@ export function scheduleController(deps: BackupControllerDeps, informer: Informe
     };
     const abort = new AbortController();
     busy.add(url);
-    const cancel = clock.timer(RUN_DEADLINE_MS, () => abort.abort(new BackupError('it took longer than a day')));
+    const patience = { stallMs: RUN_DEADLINE_MS, leastBytes: RENEWING_BYTES, gauge: () => deps.actions.movedBytes() };
+    const { end: cancel } = watchProgress(clock, patience, () =>
+      abort.abort(new BackupError('it took longer than a day, with hardly any progress')),
+    );
     try {
       await update(deps, schedule, { invalid: undefined, [FIELD[kind]]: run });
       const work = kind === 'backup' ? backUp : tryRestore;

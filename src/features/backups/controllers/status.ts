@@ -1,4 +1,4 @@
-/** Status writes of work that takes hours, during which the object may change. */
+/** The writes of work that takes hours, during which the object may change. */
 import { conflict } from '../../../api/errors.js';
 import type { Stored } from '../../../api/object.js';
 import type { ResourceRef } from '../../../api/resource.js';
@@ -24,4 +24,18 @@ export async function writeStatus(
   // Unlike an update, this does not conflict with a change of the spec.
   const patch = [{ op: 'add', path: '/status', value: status }];
   await client.patch(resource, '', name, 'json', patch, { subresource: 'status' });
+}
+
+export async function setFinalizer(
+  client: Client,
+  resource: ResourceRef,
+  { metadata: { name, uid } }: Stored,
+  finalizer: string,
+  isSet: boolean,
+): Promise<void> {
+  const { metadata } = await client.get(resource, '', name);
+  if (metadata.uid !== uid) throw conflict(resource, name, 'it was replaced');
+  const finalizers = [...(metadata.finalizers ?? []).filter((one) => one !== finalizer), ...(isSet ? [finalizer] : [])];
+  const { resourceVersion } = metadata;
+  await client.patch(resource, '', name, 'merge', { metadata: { resourceVersion, finalizers } });
 }

@@ -24,7 +24,8 @@ const CLEANUP_MS = 10_000;
 /** The timeout for checking that a target is readable. */
 const ANSWER_MS = 30_000;
 const SHORT_MS = 10 * 60_000;
-export const TRANSFER_MS = 12 * 3_600_000;
+/** For the commands that show no progress, such as a prune. */
+const OPAQUE_MS = 12 * 3_600_000;
 const MAX_MANIFEST_BYTES = 16 * 2 ** 20;
 
 /** Counts and hashes what passes. */
@@ -136,7 +137,8 @@ export class Repository {
    */
   private async locked(args: readonly string[], options: Pick<PipedOptions, 'input' | 'files'> = {}): Promise<string> {
     try {
-      return await this.restic.run(args, { ...options, timeoutMs: TRANSFER_MS });
+      if (options.input) return await this.restic.stream(args, options);
+      return await this.restic.run(args, { ...options, timeoutMs: OPAQUE_MS });
     } catch (error) {
       await this.restic
         .uninterrupted()
@@ -148,7 +150,7 @@ export class Repository {
   }
 
   private async dump(snapshot: string, file: string, output: (content: Bytes) => Promise<void>): Promise<void> {
-    await this.restic.run(['dump', '--no-lock', '--', snapshot, `/${file}`], { timeoutMs: TRANSFER_MS, output });
+    await this.restic.stream(['dump', '--no-lock', '--', snapshot, `/${file}`], { output });
   }
 }
 

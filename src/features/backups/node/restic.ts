@@ -9,13 +9,19 @@ import {
   NOT_INSTALLED,
   runPiped,
   TIMED_OUT,
+  type Bytes,
   type PipedDeps,
   type PipedOptions,
 } from '../../../platform/host/piped-command.js';
 import { LEAST_VERSIONS, versionProblem } from '../../../platform/host/program-versions.js';
+import type { Clock } from '../../../base/clock.js';
+import { whileAdvancing } from '../../../base/progress.js';
 import { fallBackOn } from '../../../base/expected-errors.js';
 
 export interface ResticDeps extends PipedDeps {
+  readonly clock: Pick<Clock, 'timer'>;
+  /** Is told of the bytes that {@link Restic.stream} passes on. */
+  readonly onBytes?: (bytes: number) => void;
   /** The machine's name in messages: `node h1`, `this machine`. */
   readonly machine: string;
   /** Without a cache, everything is read from the target. */
@@ -88,6 +94,10 @@ const NO_CONFIG = /unable to open config file: [^\n]{0,100}(?:specified key|spec
 /** Since 0.17, restic treats this as a transient error and retries until it is stopped. */
 const NO_BUCKET = /Stat\(<config\/[^\n]{0,150}specified bucket does not exist/i;
 const MAX_MESSAGE_LENGTH = 500;
+/** Longer than restic retries a target, and than a node may be silent. */
+export const STREAM_STALL_MS = 30 * 60_000;
+/** This ends only a restic whose agent was killed. It is about the longest that a timer can take. */
+const ORPHAN_MS = 24 * 86_400_000;
 
 /** Throws `ERR_RESTIC_MISSING` for a restic that would misread the repository or skein's options. */
 export async function checkRestic({ command, machine }: Pick<ResticDeps, 'command' | 'machine'>): Promise<void> {
@@ -126,6 +136,29 @@ export class Restic {
   /** For cleaning up after an interruption. */
   uninterrupted(): Restic {
     return new Restic(this.deps, this.target, this.credentials, new AbortController().signal);
+  }
+
+  /** Runs a command for as long as its input or output advances. Throws `ERR_STALLED` otherwise. */
+  stream(args: readonly string[], { input, output }: Pick<PipedOptions, 'input' | 'output'>): Promise<string> {
+    const { deps, target, credentials } = this;
+    return whileAdvancing(
+      deps.clock,
+      { stallMs: STREAM_STALL_MS, what: `restic ${args[0]}` },
+      ({ signal, advance }) => {
+        async function* watched(content: Bytes): Bytes {
+          for await (const chunk of content) {
+            advance(chunk.length);
+            deps.onBytes?.(chunk.length);
+            yield chunk;
+          }
+        }
+        return new Restic(deps, target, credentials, AbortSignal.any([this.signal, signal])).run(args, {
+          timeoutMs: ORPHAN_MS,
+          ...(input && { input: watched(input) }),
+          ...(output && { output: (content: Bytes) => output(watched(content)) }),
+        });
+      },
+    );
   }
 
   /** Resolves with its output unless that is streamed. Throws {@link BackupError}. */

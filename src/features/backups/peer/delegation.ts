@@ -14,6 +14,7 @@ import {
   type NotedPart,
 } from '../../../api/backups/resources.js';
 import { dns1123Label, dns1123Subdomain } from '../../../api/names.js';
+import type { Cancel, Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import type { Client } from '../../../client/client.js';
 import type { VolumeJob } from '../controllers/actions.js';
@@ -31,16 +32,37 @@ export interface Delegated {
   readonly job: VolumeJob;
 }
 
+export interface DelegatorDeps {
+  readonly clock: Clock;
+  readonly calls: NodeCalls;
+  /** Is told of the bytes that the other peer moves. */
+  readonly onBytes: (bytes: number) => void;
+}
+
+const PROGRESS_MS = 60_000;
+
+function followProgress({ clock, calls, onBytes }: DelegatorDeps, node: string, signal: AbortSignal): Cancel {
+  let last: number | undefined;
+  const note = (bytes: number) => {
+    onBytes(Math.max(0, bytes - (last ?? bytes)));
+    last = bytes;
+  };
+  // error-exempt: a peer that does not answer, or has an earlier release, shows no progress.
+  const ask = () => calls.call(node, 'backups.progress', {}, { signal }).then(note, () => undefined);
+  return clock.interval(PROGRESS_MS, () => void ask());
+}
+
 /** Undefined if that peer cannot do it: it has an earlier release, or no restic. */
 export async function delegate(
-  calls: NodeCalls,
+  deps: DelegatorDeps,
   { name, job }: Delegated,
   signal: AbortSignal,
 ): Promise<NotedPart | undefined> {
   const { namespace, claim, volume, orOutdated } = job;
   const parameters = { id: name.id, schedule: name.schedule, namespace, claim, volume, orOutdated };
+  const stopFollowing = followProgress(deps, job.node, signal);
   try {
-    const { part, error, unable } = await calls.call(job.node, 'backups.save', parameters, { signal });
+    const { part, error, unable } = await deps.calls.call(job.node, 'backups.save', parameters, { signal });
     if (unable === true) return undefined;
     if (!isPart(part)) throw new BackupError(String(error));
     const { snapshot, file, bytes, sha256, note } = part as NotedPart;
@@ -48,6 +70,8 @@ export async function delegate(
   } catch (error) {
     if (error instanceof NodeCallError) return undefined;
     throw error;
+  } finally {
+    stopFollowing();
   }
 }
 
@@ -55,9 +79,11 @@ export interface DelegateDeps {
   readonly client: Client;
   readonly cluster: string;
   save(work: Delegated, signal: AbortSignal): Promise<NotedPart>;
+  movedBytes(): number;
 }
 
 export const delegationHandlers = (deps: DelegateDeps): NodeHandlers => ({
+  'backups.progress': () => Promise.resolve(deps.movedBytes()),
   async 'backups.save'(parameters, { signal }) {
     try {
       return { part: await deps.save(await workIn(deps, parameters), signal) };

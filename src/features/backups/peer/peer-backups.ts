@@ -12,7 +12,7 @@ import { NODES, SECRETS } from '../../../api/resource.js';
 import type { Clock } from '../../../base/clock.js';
 import { fallBackOn } from '../../../base/expected-errors.js';
 import type { Client } from '../../../client/client.js';
-import type { BackupActions, OpenTarget, VolumeJob } from '../controllers/actions.js';
+import type { BackupActions, OpenTarget, Staging, VolumeJob } from '../controllers/actions.js';
 import type { Hook } from '../controllers/hooks.js';
 import type { Command } from '../../../platform/host/command.js';
 import type { Bytes, PipedDeps } from '../../../platform/host/piped-command.js';
@@ -26,6 +26,7 @@ import {
   withPathArchive,
   type ArchiveDestination,
 } from '../node/node-archives.js';
+import { nodeStaging, stageArchive } from '../node/node-staging.js';
 import { runInPod } from '../node/pod-command.js';
 import { Repository } from '../node/repository.js';
 import { checkRestic, Restic } from '../node/restic.js';
@@ -35,7 +36,7 @@ import type { NodeServers } from '../../../cluster/network/node-servers.js';
 import { delegate, delegationHandlers, type Delegated } from './delegation.js';
 import { captureStore, readObjects } from './store-capture.js';
 import { removeTree } from './scratch.js';
-import { tryRestore } from './trial-restore.js';
+import { readThrough, tryRestore } from './trial-restore.js';
 
 export interface PeerBackupsDeps {
   readonly client: Client;
@@ -60,6 +61,8 @@ export class PeerBackups implements BackupActions {
   readonly clusterId: string;
   private readonly piped: PipedDeps;
   private readonly cache: string;
+  private ownBytes = 0;
+  private delegatedBytes = 0;
   private cleaned: Promise<void> | undefined;
 
   constructor(
@@ -76,6 +79,10 @@ export class PeerBackups implements BackupActions {
     return this.deps.hasMajority();
   }
 
+  movedBytes(): number {
+    return this.ownBytes + this.delegatedBytes;
+  }
+
   holdInstant(node: string, volumes: readonly string[], signal: AbortSignal) {
     return this.deps.servers.calls
       .call(node, 'archives.hold', { volumes }, { signal })
@@ -84,6 +91,10 @@ export class PeerBackups implements BackupActions {
 
   runHook(hook: Hook, signal: AbortSignal): Promise<void> {
     return runInPod(this.deps, hook, signal);
+  }
+
+  staging(signal: AbortSignal): Staging {
+    return nodeStaging(this.deps.servers.calls, signal);
   }
 
   async open(target: BackupTarget, signal: AbortSignal): Promise<OpenTarget> {
@@ -143,13 +154,21 @@ export class PeerBackups implements BackupActions {
       },
       loadVolume: (part, node, volume) => this.loadVolume(repository, part, { node, volume }, signal),
       loadImages: (part, wanted) => this.loadImages(repository, part, wanted),
+      verify: (part) => readThrough(repository, part),
+      stage: async (successor) => {
+        let notes: readonly string[] = [];
+        await repository.readPart(successor.part, async (content) => {
+          notes = await stageArchive(deps.servers.calls, successor, signal, content);
+        });
+        return notes;
+      },
     };
   }
 
   /** Saves a volume of this machine for the peer that runs the backup. */
   handlers(): NodeHandlers {
     const save = (work: Delegated, signal: AbortSignal) => this.saveOwnVolume(work, signal);
-    return delegationHandlers({ ...this.deps, cluster: this.clusterId, save });
+    return delegationHandlers({ ...this.deps, cluster: this.clusterId, save, movedBytes: () => this.ownBytes });
   }
 
   private async saveOwnVolume({ target, name, job }: Delegated, signal: AbortSignal): Promise<NotedPart> {
@@ -165,7 +184,10 @@ export class PeerBackups implements BackupActions {
     const { name, job } = work;
     const isPeer = (await this.deps.client.get(NODES, '', job.node)).metadata.labels?.[KUBELET_LABEL] === undefined;
     if (!isPeer) return this.stream(repository, name, job, signal, maxArchiveBytes(job.capacityBytes));
-    const part = job.node === this.nodeName ? undefined : await delegate(this.deps.servers.calls, work, signal);
+    const { clock, servers } = this.deps;
+    const onBytes = (bytes: number) => void (this.delegatedBytes += bytes);
+    const part =
+      job.node === this.nodeName ? undefined : await delegate({ clock, calls: servers.calls, onBytes }, work, signal);
     return part ?? this.stream(repository, name, job, signal);
   }
 
@@ -210,7 +232,8 @@ export class PeerBackups implements BackupActions {
       throw error;
     }));
     const secret = await this.deps.client.get(SECRETS, BACKUP_NAMESPACE, target.secretName);
-    const deps = { ...this.piped, cache, machine: `node ${this.nodeName}` };
+    const onBytes = (bytes: number) => void (this.ownBytes += bytes);
+    const deps = { ...this.piped, clock: this.deps.clock, onBytes, cache, machine: `node ${this.nodeName}` };
     await checkRestic(deps);
     return new Repository(new Restic(deps, target, credentialsIn(secret), signal));
   }

@@ -19,5 +19,5 @@ export async function inScratch<T>(
 
 /** Unlike Node's `rm`, this copes with any depth and number of files. */
 export async function removeTree(command: PipedDeps['command'], directory: string): Promise<void> {
-  await runOrThrow(command, 'rm', ['-rf', '--', directory], { timeoutMs: 3_600_000 });
+  await runOrThrow(command, 'rm', ['-rf', '--', directory], { timeoutMs: 3_600_000, disk: directory });
 }

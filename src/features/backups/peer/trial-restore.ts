@@ -114,9 +114,13 @@ async function tryVolume({ load, repository }: Omit<TrialDeps, keyof PipedDeps>,
     if (hasBackupCode(error, 'ERR_UNUSABLE_ARCHIVE')) await repository.readPart(volume, drain);
     if (!hasBackupCode(error, 'ERR_NO_ROOM')) throw error;
   }
-  await repository.readPart(volume, (content) => drain(checkedArchive(content)));
+  await readThrough(repository, volume);
   return 'read';
 }
+
+/** Throws unless the archive is what was saved, and a node could unpack it. */
+export const readThrough = (repository: Pick<Repository, 'readPart'>, part: Part): Promise<void> =>
+  repository.readPart(part, (content) => drain(checkedArchive(content)));
 
 async function drain(content: AsyncIterable<unknown>): Promise<void> {
   for await (const _ of content);

@@ -22,18 +22,34 @@ export interface ExpectedVolumeDeps {
   readonly volumes: Lister<PersistentVolume>;
 }
 
+export interface ExpectedVolume {
+  readonly bytes: number;
+  readonly isDirectory: boolean;
+  readonly claim: { readonly namespace: string; readonly name: string };
+}
+
+const claimAt = ({ namespace = '', name = '' }: Partial<ExpectedVolume['claim']> = {}) => ({ namespace, name });
+
 export async function expectedVolume(
   { client, node, claims, volumes }: ExpectedVolumeDeps,
   name: string,
-): Promise<{ readonly bytes: number; readonly isDirectory: boolean } | undefined> {
+): Promise<ExpectedVolume | undefined> {
   const volume = volumes.get('', name);
   if (volume) {
     if (volume.spec?.csi?.driver !== SKEIN_DRIVER || !nodesOfVolume(volume).includes(node)) return undefined;
-    return { bytes: capacityOf(volume).value, isDirectory: volume.spec.csi.volumeAttributes?.[DIRECTORY] === 'true' };
+    return {
+      bytes: capacityOf(volume).value,
+      isDirectory: volume.spec.csi.volumeAttributes?.[DIRECTORY] === 'true',
+      claim: claimAt(volume.spec.claimRef),
+    };
   }
   const claim = claims.list().find(({ metadata }) => `pvc-${metadata.uid}` === name);
   if (!claim || !isRestoredClaim(claim) || annotationOf(claim, ANNOTATION.selectedNode) !== node) return undefined;
   const { provisioner, parameters } = await client.get(STORAGECLASSES, '', storageClassOf(claim));
   if (provisioner !== SKEIN_DRIVER) return undefined;
-  return { bytes: requestOf(claim).value, isDirectory: parameters?.[DIRECTORY] === 'true' };
+  return {
+    bytes: requestOf(claim).value,
+    isDirectory: parameters?.[DIRECTORY] === 'true',
+    claim: claimAt(claim.metadata),
+  };
 }

@@ -18,10 +18,11 @@ import { PoolError } from '../pool/volume-pool.js';
 import type { Trash } from '../trash/trash.js';
 import type { NodeHandlers, ParametersOf } from '../../../client/node-calls/calls.js';
 import { NESTED_TEXT } from '../../../api/storage/claims.js';
+import { bytesText } from '../../../base/bytes-text.js';
 import { deferred } from '../../../base/deferred.js';
 import { Refusal } from './archive-error.js';
 import { DirectorySaver, INSTANT_VOLUME, type DirectorySaverDeps } from './directory-saver.js';
-import { expectedVolume, type ExpectedVolumeDeps } from './expected-volume.js';
+import { expectedVolume, type ExpectedVolume, type ExpectedVolumeDeps } from './expected-volume.js';
 import { HostDirectories } from './host-directories.js';
 import { pack } from './pack.js';
 import { TRIAL, warningOf } from './protocol.js';
@@ -31,7 +32,7 @@ export interface VolumeArchivesDeps extends ExpectedVolumeDeps, Pick<DirectorySa
   readonly command: Command;
   readonly log: Logger;
   readonly pool: MachinePool;
-  readonly trash: Pick<Trash, 'put' | 'eraseScratch'>;
+  readonly trash: Pick<Trash, 'put' | 'eraseScratch' | 'keepDuring' | 'usedBytes'>;
   /**
    * Provides the volume's current content under a path that nothing writes to, for the duration of `use`; without
    * snapshots, it provides the volume itself.
@@ -168,7 +169,7 @@ class VolumeArchives {
     if (loading.has(volume)) throw new Refusal(`the volume ${volume} is being loaded already: nothing was changed`);
     loading.add(volume);
     try {
-      const notes = await this.fill(volume, bytesIn(archiveBytes), archive);
+      const notes = await this.fillBesideTrash(volume, bytesIn(archiveBytes), archive);
       await deps.loaded(volume);
       return notes;
     } finally {
@@ -176,10 +177,28 @@ class VolumeArchives {
     }
   }
 
-  private async fill(volume: string, archiveBytes: number | undefined, archive: Bytes): Promise<string[]> {
-    const { pool, trash, node, has, unpacked } = this.deps;
+  /** Whoever deletes a claim and loads an archive into its successor replaces data, and may need the old again. */
+  private async fillBesideTrash(volume: string, archiveBytes: number | undefined, archive: Bytes): Promise<string[]> {
+    const { trash, node } = this.deps;
     const expected = await expectedVolume(this.deps, volume);
     if (!expected) throw new Refusal(`the volume ${volume} does not belong on node ${node}`);
+    return trash.keepDuring(expected.claim, (kept) =>
+      this.fill(volume, expected, archiveBytes, archive).catch(async (error: unknown) => {
+        if (!kept || !(error instanceof PoolError) || error.code !== 'ERR_POOL_FULL') throw error;
+        const earlier = `the claim's earlier data takes ${bytesText(await trash.usedBytes(kept))} in the trash`;
+        const advice = `\`skein volume trash purge ${node}/${kept.id}\` gives it up`;
+        throw new PoolError(error.code, `${error.message}: ${earlier}, and ${advice}`, { cause: error });
+      }),
+    );
+  }
+
+  private async fill(
+    volume: string,
+    expected: ExpectedVolume,
+    archiveBytes: number | undefined,
+    archive: Bytes,
+  ): Promise<string[]> {
+    const { pool, trash, has, unpacked } = this.deps;
     const kept = await pool.find(volume);
     if (kept !== undefined) await refuseUnlessEmpty(volume, kept);
     const filling = { ...expected, archiveBytes, spared: SPARED_BY_LOAD };

@@ -11,6 +11,7 @@ import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import type { Bytes } from '../../../platform/host/piped-command.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { PoolError } from '../pool/volume-pool.js';
+import type { Room } from '../trash/trash-disk.js';
 import { writeBack } from '../write-back.js';
 import { Refusal } from './archive-error.js';
 import { idsIn } from './posix-acl.js';
@@ -49,6 +50,12 @@ const quotaWhileFilling = (bytes: number) => 2 * bytes + 32 * MIB;
 /** The same files take a little more or less room each time. */
 const toleratedIn = (bytes: number) => bytes * 1.125 + MIB;
 const mibText = (bytes: number) => `${Math.ceil(bytes / MIB)} MiB`;
+
+/** What may still be written. */
+export function roomIn({ below, ...own }: Room, [share, most]: Filling['spared']): number {
+  const spaces = below ? [own, below] : [own];
+  return Math.min(...spaces.map(({ freeBytes, totalBytes }) => freeBytes - Math.min(totalBytes * share, most)));
+}
 
 /** An upper estimate of the room that a step takes on the disk. */
 function roomFor({ type, data }: Step): number {
@@ -129,12 +136,10 @@ export class VolumeFiller {
   }
 
   /** What may still be written to the disk of the volume at `path`. */
-  async roomAt(path: string, [share, most]: Filling['spared']): Promise<number> {
+  async roomAt(path: string, spared: Filling['spared']): Promise<number> {
     const area = path.startsWith(this.pool.mount) ? 'btrfs' : 'plain';
     if (area === 'btrfs') await this.pool.makeRoom(MEASURE_BYTES);
-    const { below, ...own } = await this.pool.room(area);
-    const spaces = below ? [own, below] : [own];
-    return Math.min(...spaces.map(({ freeBytes, totalBytes }) => freeBytes - Math.min(totalBytes * share, most)));
+    return roomIn(await this.pool.room(area), spared);
   }
 
   private async *steps({ isInUse, spared }: Filling, path: string, plan: UnpackPlan, content: Bytes) {
@@ -159,6 +164,6 @@ export class VolumeFiller {
    */
   private async removeStaging(path: string): Promise<void> {
     const args = ['-rf', '--one-file-system', '--', join(path, STAGING)];
-    await runOrThrow(this.command, 'rm', args, { timeoutMs: REMOVE_MS });
+    await runOrThrow(this.command, 'rm', args, { timeoutMs: REMOVE_MS, disk: join(path, STAGING) });
   }
 }

@@ -49,6 +49,7 @@ import {
   isReclaimedByDeletion,
 } from '../../../api/storage/reclaim.js';
 import { DEFAULT_SYNC_SECONDS, leastLossSeconds, MAX_LOSS, MOST_LOSS_SECONDS } from '../../../api/storage/max-loss.js';
+import { isReplaced } from '../../../api/storage/staging.js';
 import { trashIdOf } from '../../../api/storage/trash.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
@@ -165,6 +166,8 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
 /** Only a deletion that a majority recorded starts the trash's retention period. */
 function disposalOf(volume: PersistentVolume): Disposal {
   const claim = originOf(volume);
+  if (isDeletionRecorded(volume) && isReplaced(volume))
+    return { cause: 'deleted', reason: 'Replaced', claim, awaitsSuccessor: true };
   if (isDeletionRecorded(volume))
     return { cause: 'deleted', reason: isClaimDeleted(volume) ? 'ClaimDeleted' : 'VolumeDeleted', claim };
   const note = 'The PersistentVolume was deleted, but no majority of the peers confirmed that.';

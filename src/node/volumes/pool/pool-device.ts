@@ -1,9 +1,9 @@
 /**
- * Finds the disk that `volumeDevice` means. The kernel numbers disks anew at each boot, so a record in the data
+ * Finds the disk that `volumeDevice` means. The kernel may number disks otherwise at each boot, so a record in the data
  * directory holds what the name led to at first: the disk's serial number, and then the UUID of the pool on it.
  *
  * While the setting stays the same, no other disk is formatted or mounted. Changing the setting, or deleting the
- * record, chooses anew. Until it has a pool, a disk without a serial number cannot be told from another.
+ * record, chooses again. Until it has a pool, a disk without a serial number cannot be told from another.
  */
 import { readFile, realpath, writeFile } from 'node:fs/promises';
 import { basename } from 'node:path';

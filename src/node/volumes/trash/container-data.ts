@@ -17,7 +17,8 @@ import type { Trash } from './trash.js';
 const REASON = 'ContainerRemoved';
 const MIB = 2 ** 20;
 const DEFAULT_BYTES = 10 * 2 ** 30;
-const COPY = { timeoutMs: 6 * 3_600_000 };
+/** A file system without a block device shows no progress, so the time is ample. */
+const waitingFor = (disk: string) => ({ timeoutMs: 6 * 3_600_000, disk });
 /** Further entries of a namespace expire as deleted data does, so that a crash loop does not fill the pool. */
 const MAX_SET_ASIDE = 20;
 
@@ -104,7 +105,12 @@ export async function keepContainerData(
     ({ reason, claim }) => reason === REASON && claim?.namespace === namespace,
   );
   if (entries.some((one) => one.volume === volume)) return;
-  const sizes = await runOrThrow(command, 'du', ['-smc', '--', ...directories.map(({ hostPath }) => hostPath)], COPY);
+  const sizes = await runOrThrow(
+    command,
+    'du',
+    ['-smc', '--', ...directories.map(({ hostPath }) => hostPath)],
+    waitingFor(directories[0]?.hostPath ?? '/'),
+  );
   const usedBytes = Number.parseInt(sizes.trimEnd().split('\n').at(-1) ?? '', 10) * MIB;
   const scratch = `loading-${volume}`;
   await trash.eraseScratch(scratch);
@@ -118,9 +124,9 @@ export async function keepContainerData(
         command,
         'cp',
         ['-aT', '--', hostPath, join(root, '0', anonymousDirectory(containerPath))],
-        COPY,
+        waitingFor(root),
       );
-    await runOrThrow(command, 'sync', ['-f', root], COPY);
+    await runOrThrow(command, 'sync', ['-f', root], waitingFor(root));
   } catch (error) {
     await trash.eraseScratch(scratch);
     throw error;

@@ -10,7 +10,7 @@ import { mountsBelow, removeTree } from '../../../platform/host/mounts.js';
 
 /** The prefix of data that is being erased. */
 export const GOING = '.going-';
-const OPTIONS = { timeoutMs: 60_000 };
+const waitingFor = (disk: string) => ({ timeoutMs: 60_000, disk });
 /** The inode number of the root of every btrfs subvolume. */
 const SUBVOLUME_INODE = '256';
 /** Locks by path: the periodic sweep may encounter an erasure that is still running. */
@@ -38,14 +38,14 @@ export function eraseSubvolume(command: Command, path: string): Promise<void> {
 async function subvolumesIn(command: Command, path: string): Promise<string[]> {
   if ((await mountsBelow(path)).length > 0) return [];
   const args = [path, '-depth', '-mindepth', '1', '-type', 'd', '-inum', SUBVOLUME_INODE, '-print0'];
-  return (await runOrThrow(command, 'find', args, OPTIONS)).split('\0').filter((one) => one !== '');
+  return (await runOrThrow(command, 'find', args, waitingFor(path))).split('\0').filter((one) => one !== '');
 }
 
 /** Also deletes the subvolume's quota group, which would otherwise remain forever. */
 async function deleteSubvolume(command: Command, path: string): Promise<void> {
-  const id = (await runOrThrow(command, 'btrfs', ['inspect-internal', 'rootid', path], OPTIONS)).trim();
-  await runOrThrow(command, 'btrfs', ['subvolume', 'delete', path], OPTIONS);
-  await command.run('btrfs', ['qgroup', 'destroy', `0/${id}`, dirname(path)], OPTIONS);
+  const id = (await runOrThrow(command, 'btrfs', ['inspect-internal', 'rootid', path], waitingFor(path))).trim();
+  await runOrThrow(command, 'btrfs', ['subvolume', 'delete', path], waitingFor(path));
+  await command.run('btrfs', ['qgroup', 'destroy', `0/${id}`, dirname(path)], waitingFor(path));
 }
 
 /** Nothing happens if there is none. */

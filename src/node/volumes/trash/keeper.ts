@@ -6,11 +6,13 @@ import type { Cancel, Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Counter, Gauge, Metrics } from '../../../base/metrics.js';
+import { isStaged } from '../../../api/storage/staging.js';
 import type { ListedTrash } from '../../../api/storage/trash.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import { eventOf } from './events.js';
 import { originOf } from './origin.js';
 import type { Entry } from './purge-plan.js';
+import { awaitsReplacement } from './replacements.js';
 import { Trash, type TrashChange } from './trash.js';
 import { findUnreferenced, UNREFERENCED, type UnreferencedDeps } from './unreferenced.js';
 
@@ -24,6 +26,8 @@ export interface TrashKeeperDeps extends UnreferencedDeps {
 const MAINTAIN_MS = 5_000;
 /** An unreferenced volume gets an Event when two searches in a row find it. */
 const SEARCH_MS = 60_000;
+/** Staged data has no object while its restore runs, so it gets the Event after a day. */
+const STAGED_SEARCHES = 24 * 60;
 /** The retry delay after a failure, such as a pool that cannot be mounted. */
 const RETRY_MS = 60_000;
 /** A list waits this long for the sizes of new entries. */
@@ -56,6 +60,7 @@ export class TrashKeeper implements Service {
       {
         ...deps,
         originOf: (name) => originOf(volumes.get('', name), deps.claims),
+        awaitsReplacement: (entry) => awaitsReplacement(entry, deps, node),
         onChange: (change) => this.report(change),
       },
       retentionMs,
@@ -98,6 +103,10 @@ export class TrashKeeper implements Service {
     return this.trash.purge(await this.inTrash(id));
   }
 
+  volumeBytes(volume: string): Promise<number> {
+    return this.deps.disk.volumeBytes(volume);
+  }
+
   async list(): Promise<ListedTrash[]> {
     const entries = await this.entries();
     await new Promise<void>((resolve) => {
@@ -132,7 +141,8 @@ export class TrashKeeper implements Service {
       searches: (this.unreferenced.get(entry.id)?.searches ?? 0) + 1,
     }));
     this.unreferenced = new Map(found.map((one) => [one.entry.id, one]));
-    for (const { entry, searches } of found) if (searches === 2) this.report({ type: 'unreferenced', entry });
+    for (const { entry, searches } of found)
+      if (searches === (isStaged(entry.id) ? STAGED_SEARCHES : 2)) this.report({ type: 'unreferenced', entry });
   }
 
   private async maintain(): Promise<void> {

@@ -21,7 +21,7 @@ import type { Area, Room, StoredEntry, TrashDisk, Weight } from './trash-disk.js
 const DATA = '.trash-';
 const RECORD = '.record-';
 const NEW_RECORD = '.new-record';
-const OPTIONS = { timeoutMs: 120_000 };
+const waitingFor = (disk: string) => ({ timeoutMs: 120_000, disk });
 
 export class PoolTrashDisk implements TrashDisk {
   constructor(
@@ -154,7 +154,7 @@ export class PoolTrashDisk implements TrashDisk {
       const sumOf = (field: 'referenced' | 'exclusive') => nested.reduce((sum, one) => sum + one[field], own[field]);
       return { ownBytes: sumOf('exclusive'), sharedBytes: sumOf('referenced') - sumOf('exclusive') };
     }
-    const text = await runOrThrow(this.command, 'du', ['-sx', '--block-size=1', path], OPTIONS);
+    const text = await runOrThrow(this.command, 'du', ['-sx', '--block-size=1', path], waitingFor(path));
     return { ownBytes: Number.parseInt(text, 10), sharedBytes: 0 };
   }
 
@@ -173,6 +173,6 @@ export class PoolTrashDisk implements TrashDisk {
   }
 
   private btrfs(...args: readonly string[]): Promise<string> {
-    return runOrThrow(this.command, 'btrfs', args, OPTIONS);
+    return runOrThrow(this.command, 'btrfs', args, waitingFor(this.pool.mount));
   }
 }

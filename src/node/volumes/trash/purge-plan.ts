@@ -22,6 +22,9 @@ export const MAX_DELETED_ENTRIES = 1_000;
 /** A pool must be full for this long before data that was set aside is erased, so that a short fault costs none. */
 export const FULL_GRACE_MS = 3_600_000;
 
+/** Deleted data whose replacement never finishes is kept at least this long, whatever the retention time. */
+export const AWAITED_MS = 7 * 86_400_000;
+
 /** Above the kubelet's default threshold, so that the trash is emptied before pods are evicted. */
 const LOW_SHARE = 0.15;
 const MAX_LOW_BYTES = 10 * 2 ** 30;
@@ -39,17 +42,40 @@ const shortSpaces = (room: Room) => [room, room.below ?? room].filter((space) =>
 
 export const isUnderPressure = (room: Room): boolean => shortSpaces(room).length > 0;
 
+/** What may be written before the room is under pressure. */
+export const roomBeforePressure = (room: Room): number => -Math.max(shortageOf(room), shortageOf(room.below ?? room));
+
+/** Nothing is erased if that would add less than a quarter both of what is free and of what is missing. */
+const isWorthErasing = (room: Room, bytes: number) =>
+  shortSpaces(room).some((space) => bytes >= Math.min(space.freeBytes, shortageOf(space)) / 4);
+
+/** Whether an entry of `entryBytes` would be erased for room once `writtenBytes` more are on the disk. */
+export function isErasedAfter({ below, ...own }: Room, writtenBytes: number, entryBytes: number): boolean {
+  const after = (space: Space) => ({ ...space, freeBytes: space.freeBytes - writtenBytes });
+  const room = { ...after(own), ...(below && { below: after(below) }) };
+  return entryBytes >= MIN_GAIN_BYTES && isWorthErasing(room, entryBytes);
+}
+
 /** Only the pool itself counts: whatever fills the disk below it is not volume data. */
 export const isFull = ({ freeBytes, totalBytes }: Room): boolean =>
   freeBytes < Math.min(totalBytes * FULL_SHARE, FULL_BYTES);
 
-/** Picks one entry at a time, because the free space must be measured again after each. */
+/**
+ * Picks one entry at a time, because the free space must be measured again after each.
+ * @param awaited the ids of the entries whose replacement is unfinished.
+ */
 export function nextPurge(
   entries: readonly Entry[],
   areas: ReadonlyMap<Area, AreaState>,
   retentionMs: number,
+  awaited: ReadonlySet<string> = new Set(),
 ): { readonly entry: Entry; readonly reason: PurgeReason } | undefined {
-  const oldestFirst = [...entries].sort((a, b) => b.agedMs - a.agedMs || a.trashedAt.localeCompare(b.trashedAt));
+  const oldestFirst = entries
+    .filter(
+      ({ id, cause, agedMs }) =>
+        !awaited.has(id) || (cause === 'deleted' && agedMs >= Math.max(AWAITED_MS, retentionMs)),
+    )
+    .sort((a, b) => b.agedMs - a.agedMs || a.trashedAt.localeCompare(b.trashedAt));
   const deleted = oldestFirst.filter(({ cause }) => cause === 'deleted');
   const expired = deleted.find(({ agedMs }) => agedMs >= retentionMs);
   if (expired) return { entry: expired, reason: 'Expired' };
@@ -72,17 +98,14 @@ export function nextPurge(
   return undefined;
 }
 
-/**
- * The namespace that takes the most room gives up its oldest entry, except for those that are tiny beside its others.
- * Nothing is erased if all entries together would add less than a quarter both of what is free and of what is missing.
- */
+/** The namespace that takes the most room gives up its oldest entry, but none that is tiny beside its others. */
 function forRoom(oldestFirst: readonly Entry[], { room, weights }: AreaState): Entry | undefined {
   const namespaces = [...groupBy(oldestFirst, ({ claim }) => claim?.namespace ?? '').values()]
     .map((entries) => gainsOf(entries, weights))
     .filter(({ bytes }) => bytes >= MIN_GAIN_BYTES)
     .sort((a, b) => b.bytes - a.bytes);
   const total = sumOf(namespaces.map(({ bytes }) => bytes));
-  if (!shortSpaces(room).some((space) => total >= Math.min(space.freeBytes, shortageOf(space)) / 4)) return undefined;
+  if (!isWorthErasing(room, total)) return undefined;
   const { entries = [], gains = [] } = namespaces[0] ?? {};
   const least = Math.max(...gains) / 10;
   return entries[gains.findIndex((gain) => gain >= least)];

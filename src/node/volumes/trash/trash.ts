@@ -8,11 +8,12 @@
  */
 import { rfc3339, type Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import { isStaged } from '../../../api/storage/staging.js';
 import type { TrashCause, TrashOrigin, TrashRecord } from '../../../api/storage/trash.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { checkVolumeName, PoolError } from '../pool/volume-pool.js';
 import { isFull, isUnderPressure, nextPurge, type AreaState, type Entry, type PurgeReason } from './purge-plan.js';
-import type { Area, TrashDisk } from './trash-disk.js';
+import type { Area, Room, TrashDisk } from './trash-disk.js';
 import { Weights } from './weights.js';
 
 /** Why data goes to the trash. */
@@ -25,6 +26,8 @@ export interface Disposal {
   readonly note?: string;
   /** Defaults to the result of {@link TrashDeps.originOf}. */
   readonly claim?: TrashOrigin | undefined;
+  /** See {@link TrashRecord.awaitsSuccessor}. */
+  readonly awaitsSuccessor?: boolean;
 }
 
 export type TrashChange =
@@ -36,6 +39,8 @@ export interface TrashDeps {
   readonly clock: Pick<Clock, 'nowMs' | 'monotonicMs'>;
   readonly log: Logger;
   readonly originOf?: (volume: string) => TrashOrigin | undefined;
+  /** Whether the objects of the cluster show that the data which replaces an entry is not complete. */
+  readonly awaitsReplacement?: (entry: Entry) => boolean;
   readonly onChange?: (change: TrashChange) => void;
 }
 
@@ -46,6 +51,8 @@ const SAVE_AGE_MS = 3_600_000;
 /** Volumes with these prefixes hold a second copy of data while it is unpacked or tested. */
 const SCRATCH_PREFIXES = ['loading-', 'trial-'];
 const MAX_NOTE_LENGTH = 1_000;
+/** A load that has failed is tried again, and what it wrote takes a while to be freed. */
+const AFTER_FAILED_LOAD_MS = 10 * 60_000;
 
 export const isScratch = (volume: string): boolean => SCRATCH_PREFIXES.some((prefix) => volume.startsWith(prefix));
 
@@ -66,6 +73,9 @@ export class Trash {
   private readonly fullSinceMs = new Map<Area, number>();
   /** Areas whose free space may not yet reflect what was erased. An earlier agent may have erased something. */
   private readonly unsettled = new Set<Area>(['btrfs', 'plain']);
+
+  /** By id, the entries that a load is replacing, with the time until which that counts. */
+  private readonly keptUntilMs = new Map<string, number>();
 
   /** @param retentionMs for deleted data; 0 erases it at once. */
   constructor(
@@ -100,11 +110,37 @@ export class Trash {
     );
   }
 
-  /** Erases a scratch volume (`loading-…` or `trial-…`) at once. Nothing happens if there is none. */
+  /** Erases a scratch volume (`loading-…`, `trial-…` or `staged-…`) at once. Nothing happens if there is none. */
   async eraseScratch(volume: string): Promise<void> {
-    if (!isScratch(volume)) throw new PoolError('ERR_POOL', `${volume} is not a scratch volume`);
+    if (!isScratch(volume) && !isStaged(volume)) throw new PoolError('ERR_POOL', `${volume} is not a scratch volume`);
     await this.deps.disk.eraseVolume(volume);
     this.unsettled.add('btrfs');
+  }
+
+  /** Keeps the data that an earlier claim of this name had last, for as long as `load` fills the present one. */
+  async keepDuring<T>(
+    { namespace, name }: Pick<TrashOrigin, 'namespace' | 'name'>,
+    load: (kept: Entry | undefined) => Promise<T>,
+  ): Promise<T> {
+    const [kept] = (await this.list())
+      .filter(({ cause, claim }) => cause === 'deleted' && claim?.namespace === namespace && claim.name === name)
+      .sort((a, b) => a.agedMs - b.agedMs);
+    if (!kept) return load(undefined);
+    this.keptUntilMs.set(kept.id, Infinity);
+    try {
+      const result = await load(kept);
+      this.keptUntilMs.delete(kept.id);
+      return result;
+    } catch (error) {
+      this.keptUntilMs.set(kept.id, this.deps.clock.monotonicMs() + AFTER_FAILED_LOAD_MS);
+      throw error;
+    }
+  }
+
+  /** The free space, once it reflects all that was erased. */
+  async room(area: Area): Promise<Room> {
+    if (this.unsettled.has(area)) await this.deps.disk.settle(area);
+    return this.deps.disk.room(area);
   }
 
   async list(): Promise<Entry[]> {
@@ -151,8 +187,10 @@ export class Trash {
         for (const area of this.unsettled) areas.delete(area);
         // An entry that arrived meanwhile has no weight yet, and others must not be erased in its place.
         if (held.size > measured.length) return false;
+        this.noteSuccessors(held);
         const entries = this.aged(held).filter(({ id }) => !failures.has(id));
-        const next = nextPurge(entries, areas, this.retentionMs);
+        const awaited = new Set(entries.filter((entry) => this.isAwaited(entry)).map(({ id }) => id));
+        const next = nextPurge(entries, areas, this.retentionMs, awaited);
         if (!next) return true;
         // An entry that cannot be erased must not keep the others, nor cost data that was set aside.
         if (next.reason === 'PoolFull' && failures.size > 0) return true;
@@ -177,24 +215,42 @@ export class Trash {
     });
   }
 
+  private isAwaited(entry: Entry): boolean {
+    const { clock, awaitsReplacement } = this.deps;
+    return clock.monotonicMs() < (this.keptUntilMs.get(entry.id) ?? -Infinity) || awaitsReplacement?.(entry) === true;
+  }
+
+  /** An entry whose successor was complete once does not wait again when that is deleted in turn. */
+  private noteSuccessors(held: Map<string, Held>): void {
+    for (const id of this.keptUntilMs.keys()) if (!held.has(id)) this.keptUntilMs.delete(id);
+    for (const one of held.values()) {
+      const { awaitsSuccessor, ...entry } = one.entry;
+      if (awaitsSuccessor && !this.isAwaited(one.entry)) held.set(entry.id, { ...one, entry, isSaved: false });
+    }
+  }
+
   private async add(
     held: Map<string, Held>,
     area: Area,
     volume: string,
-    { cause, reason, note, claim = this.deps.originOf?.(volume) }: Disposal,
+    { cause, reason, note, awaitsSuccessor, claim = this.deps.originOf?.(volume) }: Disposal,
     move: (id: string) => Promise<void>,
   ): Promise<Entry> {
     checkVolumeName(volume);
     const { clock, log } = this.deps;
     const trashedAt = rfc3339(clock.nowMs());
     const id = newId(volume, trashedAt, held);
-    const details = { ...(note ? { note: note.slice(0, MAX_NOTE_LENGTH) } : {}), ...(claim ? { claim } : {}) };
+    const details = {
+      ...(note ? { note: note.slice(0, MAX_NOTE_LENGTH) } : {}),
+      ...(claim ? { claim } : {}),
+      ...(awaitsSuccessor && { awaitsSuccessor }),
+    };
     const entry: Entry = { id, area, volume, cause, reason, ...details, trashedAt, agedMs: 0 };
     const isSaved = await this.save(entry);
     await this.changing(() => move(id));
     held.set(id, { entry, sinceMs: clock.monotonicMs(), isSaved });
     log.info('moved volume data to the trash', { id, volume, cause, reason });
-    if (cause === 'deleted' && this.retentionMs === 0) await this.erase(held, entry, 'Expired');
+    if (cause === 'deleted' && this.retentionMs === 0 && !awaitsSuccessor) await this.erase(held, entry, 'Expired');
     else this.deps.onChange?.({ type: 'put', entry });
     return entry;
   }
@@ -236,7 +292,8 @@ export class Trash {
         else if (!this.fullSinceMs.has(area)) {
           this.fullSinceMs.set(area, clock.monotonicMs());
           for (const entry of here)
-            if (entry.cause === 'set-aside') this.deps.onChange?.({ type: 'threatened', entry });
+            if (entry.cause === 'set-aside' && !this.isAwaited(entry))
+              this.deps.onChange?.({ type: 'threatened', entry });
         }
         const weights = await this.weights.of(isUnderPressure(room) ? here : []);
         const nowMs = clock.monotonicMs();

@@ -5,6 +5,7 @@
  * They are only reported. The objects here may be outdated, so nothing is moved or erased unless an administrator asks.
  */
 import { ANNOTATION, annotationOf, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { isStaged } from '../../../api/storage/staging.js';
 import { isTrashId } from '../../../api/storage/trash.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { Lister } from '../../../client/informer.js';
@@ -39,7 +40,9 @@ export async function findUnreferenced(deps: UnreferencedDeps, node: string): Pr
     const claim = originOf(namesake, claims);
     const note = namesake
       ? `The PersistentVolume of this name has its data on ${nodesOfVolume(namesake).join(' and ') || 'another system'}.`
-      : 'No PersistentVolume refers to it.';
+      : isStaged(volume)
+        ? 'A restore has staged it. It is not needed once no restore is unfinished.'
+        : 'No PersistentVolume refers to it.';
     const why = { cause: 'set-aside', reason: UNREFERENCED, note, ...(claim ? { claim } : {}) } as const;
     entries.push({ id: volume, area: found.area, volume, ...why, trashedAt: '', agedMs: 0 });
   }

@@ -139,6 +139,43 @@ export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
     request: framed('path-archives/load', '{"path":"/srv/db","replace":true,"archiveBytes":3}', 'tar'),
     ...answers('["a note"]'),
   },
+  'pool.use': {
+    parameters: {},
+    request: { line: 'GET /skein/v1/volume-pool' },
+    ...answers('{"pool":{"volumes":1,"snapshots":2,"copies":3,"loading":0,"trash":4,"other":5,"used":15,"free":9}}'),
+  },
+  'backups.progress': {
+    parameters: {},
+    request: { line: 'GET /skein/v1/volume-backups/progress' },
+    ...answers('1024'),
+  },
+  'staging.room': {
+    parameters: { bytes: 3, isDirectory: false, old: ['data'] },
+    request: { line: 'POST /skein/v1/staging/room', body: '{"bytes":3,"isDirectory":false,"old":["data"]}' },
+    ...answers('{"roomBytes":9,"safeBytes":5,"oldBytes":2,"trashBytes":0,"keepsOld":true}'),
+  },
+  'staging.unpack': {
+    parameters: { name: 'staged-a-0', archiveBytes: 3, volumeBytes: 9 },
+    data: 'tar',
+    request: framed('staging/unpack', '{"name":"staged-a-0","archiveBytes":3,"volumeBytes":9}', 'tar'),
+    ...answers('["a note"]'),
+  },
+  'staging.has': {
+    parameters: { name: 'staged-a-0', path: '/srv/db' },
+    request: { line: 'POST /skein/v1/staging/has', body: '{"name":"staged-a-0","path":"/srv/db"}' },
+    ...answers('true'),
+  },
+  'staging.swap': {
+    parameters: { name: 'staged-a-0', volume: 'data' },
+    request: { line: 'POST /skein/v1/staging/swap', body: '{"name":"staged-a-0","volume":"data"}' },
+    ...answers('{"isDone":true,"notes":[]}'),
+  },
+  'staging.discard': {
+    parameters: { name: 'staged-a-0' },
+    request: { line: 'POST /skein/v1/staging/discard', body: '{"name":"staged-a-0"}' },
+    response: { status: 204 },
+    result: {},
+  },
   'archives.load': {
     parameters: { volume: '_trial', archiveBytes: '3', volumeBytes: '1024', isDirectory: 'false' },
     data: 'tar',

@@ -67,6 +67,22 @@ describe('the trash of a node', () => {
     assert.deepEqual(kept(), ['aside']);
   });
 
+  it("keeps a claim's earlier data while a load fills its successor, and for a while after a failure", async () => {
+    const claim = { namespace: 'shop', name: 'data' };
+    await put('older', { ...DELETED, claim });
+    await put('newer', { ...DELETED, claim });
+    const load = trash.keepDuring(claim, async () => {
+      limitRoom(GIB);
+      await run(DAY_MS);
+      throw new Error('damaged');
+    });
+    await assert.rejects(load, /damaged/);
+    await run(60_000);
+    assert.deepEqual(kept(), ['newer']);
+    await run(10 * 60_000);
+    assert.deepEqual(kept(), []);
+  });
+
   it('erases nothing early when the wall clock is wrong', async () => {
     time.wallMs = 0;
     await put('deleted', DELETED);

@@ -2,7 +2,12 @@ import assert from 'node:assert/strict';
 import type { ArchiveNote } from '../../../../../src/api/backups/resources.js';
 import { backupsIn, manifestTags, type Manifest } from '../../../../../src/api/backups/catalog.js';
 import type { StoredObject } from '../../../../../src/api/backups/contents.js';
-import { BackupError, BACKUPRESTORES, BACKUPSCHEDULES } from '../../../../../src/api/backups/resources.js';
+import {
+  BackupError,
+  BACKUPRESTORES,
+  BACKUPSCHEDULES,
+  type Successor,
+} from '../../../../../src/api/backups/resources.js';
 import type { KubeObject } from '../../../../../src/api/object.js';
 import { restoreProblems, unsavedProblems } from '../../../../../src/api/problems/data.js';
 import type { World } from '../../../../../src/api/problems/problem.js';
@@ -16,9 +21,11 @@ import {
   PERSISTENTVOLUMES,
   PODS,
   STATEFULSETS,
+  STORAGECLASSES,
 } from '../../../../../src/api/resource.js';
 import { ANNOTATION, COPIES, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
-import type { BackupActions, OpenTarget } from '../../../../../src/features/backups/controllers/actions.js';
+import { REPLACED, type StagingRoom } from '../../../../../src/api/storage/staging.js';
+import type { BackupActions, OpenTarget, Staging } from '../../../../../src/features/backups/controllers/actions.js';
 import { backupControllers } from '../../../../../src/features/backups/controllers/controllers.js';
 import type { Json } from '../../../../e2e/harness/api.js';
 import { harness, type Harness } from '../../../control/controllers/harness.js';
@@ -26,6 +33,8 @@ import { harness, type Harness } from '../../../control/controllers/harness.js';
 const KINDS = [NAMESPACES, PERSISTENTVOLUMES, PERSISTENTVOLUMECLAIMS, PODS, STATEFULSETS, DEPLOYMENTS, CONFIGMAPS];
 const PLACE = { url: 's3:host/bucket', secretName: 's' };
 const INCLUDED = { 'backup.skein.dev/host-paths': 'v0, v1' };
+const MIB = 2 ** 20;
+const AMPLE = { roomBytes: 900 * MIB, safeBytes: 800 * MIB, oldBytes: 450 * MIB, trashBytes: 0, keepsOld: true };
 const OWNED = [{ apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'db', uid: 'set', controller: true }];
 
 const mounting = (...sources: Json[]) => ({
@@ -41,15 +50,32 @@ describe('backups of what is not on btrfs', () => {
   let notes: ArchiveNote[];
   let done: string[];
   let pathFailure: Error | undefined;
+  let room: StagingRoom | Error;
+  /** What reading the data of a claim waits for. */
+  let reading: (signal: AbortSignal) => Promise<void>;
+  const staged = new Set<string>();
   const all = (kind: Json): Json[] => h.client.all(kind);
   const schedule = () => all(BACKUPSCHEDULES)[0];
 
-  function open(): Promise<Partial<OpenTarget>> {
+  const placeOf = ({ node, path, claim }: Successor) => `${node}:${path ?? claim}`;
+  const staging = (): Staging => ({
+    room: () => (room instanceof Error ? Promise.reject(room) : Promise.resolve(room)),
+    has: async (one) => staged.has(placeOf(one)),
+    async swap(one) {
+      if (!staged.delete(placeOf(one))) return undefined;
+      done.push(`replace ${placeOf(one)}`);
+      return [];
+    },
+    discard: async (one) => void staged.delete(placeOf(one)),
+    purge: async (node, volume) => void done.push(`purge ${node}:${volume}`),
+  });
+
+  function open(_: unknown, signal: AbortSignal): Promise<Partial<OpenTarget>> {
     const objects = KINDS.flatMap((kind) => h.client.all<KubeObject>(kind).map((object) => ({ ...kind, object })));
     const backupOf = (id: string) => taken.find(({ manifest }) => manifest.id === id) ?? assert.fail(id);
     const part = (what: string) => {
       done.push(what);
-      return Promise.resolve({ snapshot: '', file: '', bytes: 1, sha256: '', note: notes.shift() });
+      return Promise.resolve({ snapshot: '', file: '', bytes: 400 * MIB, sha256: '', note: notes.shift() });
     };
     return Promise.resolve({
       list: () => Promise.resolve(backupsIn(taken.map(({ manifest }) => ({ id: '', tags: manifestTags(manifest) })))),
@@ -59,6 +85,14 @@ describe('backups of what is not on btrfs', () => {
       savePath: (_, { node, path }) => (pathFailure ? Promise.reject(pathFailure) : part(`save ${node}:${path}`)),
       manifestOf: ({ id }) => Promise.resolve(backupOf(id).manifest),
       objectsOf: ({ id }) => Promise.resolve(backupOf(id).objects),
+      verify: () => reading(signal).then(() => void done.push('verify')),
+      async stage(one) {
+        if (one.path === undefined) await reading(signal);
+        else if (pathFailure) throw pathFailure;
+        staged.add(placeOf(one));
+        return [];
+      },
+      loadVolume: async (_part, node) => void done.push(`load ${node}`),
       loadPath: ({ node, path }, replace) =>
         pathFailure
           ? Promise.reject(pathFailure)
@@ -68,10 +102,18 @@ describe('backups of what is not on btrfs', () => {
 
   function seedClaim(name: string, driver = SKEIN_DRIVER, annotations = {}): void {
     const metadata = { namespace: 'shop', name, annotations: { [ANNOTATION.bindCompleted]: 'yes', ...annotations } };
-    h.client.seed(PERSISTENTVOLUMECLAIMS, { metadata, spec: { volumeName: name } });
+    const claim = h.client.seed(PERSISTENTVOLUMECLAIMS, {
+      metadata,
+      spec: { volumeName: name, storageClassName: 'own' },
+    });
     h.client.seed(PERSISTENTVOLUMES, {
       metadata: { name, annotations: { [COPIES]: 'a' } },
-      spec: { claimRef: { namespace: 'shop', name }, capacity: { storage: '1' }, csi: { driver, volumeHandle: name } },
+      spec: {
+        persistentVolumeReclaimPolicy: 'Delete',
+        claimRef: { namespace: 'shop', name, uid: claim.metadata.uid },
+        capacity: { storage: '1' },
+        csi: { driver, volumeHandle: name },
+      },
     });
   }
 
@@ -95,9 +137,15 @@ describe('backups of what is not on btrfs', () => {
     return schedule().status.lastRun;
   }
 
-  async function restore(spec: Json, replace = false): Promise<() => Json> {
+  async function restore(spec: Json, replace = false, allowsLoss = false): Promise<() => Json> {
     const name = `r${all(BACKUPRESTORES).length}`;
-    const metadata = { name, annotations: { 'backup.skein.dev/replace': String(replace) } };
+    const metadata = {
+      name,
+      annotations: {
+        'backup.skein.dev/replace': String(replace),
+        'backup.skein.dev/allow-data-loss': String(allowsLoss),
+      },
+    };
     h.client.seed(BACKUPRESTORES, { metadata, spec: { target: PLACE, namespace: 'shop', ...spec } });
     await h.clock.advance(5_000);
     return () => all(BACKUPRESTORES).find((one) => one.metadata.name === name).status;
@@ -105,10 +153,22 @@ describe('backups of what is not on btrfs', () => {
 
   beforeEach(async () => {
     [h, taken, notes, done, pathFailure] = [harness(), [], [], [], undefined];
+    room = AMPLE;
+    reading = () => Promise.resolve();
+    staged.clear();
+    h.client.seed(STORAGECLASSES, { metadata: { name: 'own' }, provisioner: SKEIN_DRIVER });
     h.client.seed(NAMESPACES, { metadata: { name: 'shop' } });
     for (const name of ['a', 'b'])
       h.client.seed(NODES, { metadata: { name }, status: { conditions: [{ type: 'Ready', status: 'True' }] } });
-    await h.run(backupControllers(h, { clusterId: 'own', hasMajority: () => true, open } as unknown as BackupActions));
+    await h.run(
+      backupControllers(h, {
+        clusterId: 'own',
+        hasMajority: () => true,
+        movedBytes: () => 0,
+        open,
+        staging,
+      } as unknown as BackupActions),
+    );
   });
   afterEach(() => h.stop());
 
@@ -251,7 +311,7 @@ describe('backups of what is not on btrfs', () => {
       assert.match((await restore({}, true))().message, /^the restore r0 is not finished/);
       await endPod();
       await h.clock.advance(5_000);
-      assert.deepEqual([done, specs(), all(CONFIGMAPS)], [['replace b:/srv/db'], before, []]);
+      assert.deepEqual([done, specs(), all(CONFIGMAPS)], [['replace b:/srv/db', 'replace a:data'], before, []]);
       assert.deepEqual(new Set(uids()), new Set([newer, status().claims[0].uid]));
       assert.notEqual(status().claims[0].uid, old);
       assert.deepEqual(status().warnings, ['claim newer is left as it is: the backup does not have its data']);
@@ -272,13 +332,103 @@ describe('backups of what is not on btrfs', () => {
       );
     });
 
-    it('start the workloads again, and keep the claims, if a path is refused', async () => {
+    it('keep the workloads and the claims if a path is refused', async () => {
       const before = [specs(), uids()];
       pathFailure = new BackupError('no room', 'ERR_PATH_REFUSED');
       await endPod();
       const { phase, message } = (await restore({}, true))();
       assert.deepEqual([phase, specs(), uids()], ['Failed', ...before]);
-      assert.match(message, /^path \/srv\/db on a was not replaced: no room/);
+      assert.match(message, /^nothing was replaced: path \/srv\/db on a: no room; .* as a claim$/);
+    });
+
+    const deleteRestore = async () => {
+      await h.client.delete(BACKUPRESTORES, '', 'r0');
+      await h.clock.advance(5_000);
+    };
+
+    it('stop nothing, and replace no path, if the data of a claim is damaged', async () => {
+      const before = [specs(), uids()];
+      reading = () => Promise.reject(new BackupError('its checksum differs'));
+      const { phase, message } = (await restore({}, true))();
+      assert.deepEqual([phase, message], ['Failed', 'nothing was replaced: claim data: its checksum differs']);
+      assert.deepEqual([specs(), uids(), done, staged.size], [...before, [], 0]);
+      assert.deepEqual(all(BACKUPRESTORES)[0].metadata.finalizers ?? [], []);
+    });
+
+    it('refuse with the figures if the old data would not stay in the trash, unless the risk is accepted', async () => {
+      const before = [specs(), uids()];
+      room = { ...AMPLE, roomBytes: 500 * MIB, safeBytes: 380 * MIB, keepsOld: false };
+      assert.match(
+        (await restore({}, true))().message,
+        /needs 400 MiB beside today's 450 MiB, but node a has room for 380 MiB. .*--allow-data-loss/,
+      );
+      assert.deepEqual([specs(), uids(), staged.size], [...before, 0]);
+      await endPod();
+      await restore({ claim: 'data' }, true, true);
+      assert.deepEqual(done, ['replace a:data']);
+    });
+
+    it('erase the old data for room only after the backup has been read', async () => {
+      room = { ...AMPLE, roomBytes: 100 * MIB, keepsOld: false };
+      await endPod();
+      const status = await restore({ claim: 'data' }, true, true);
+      assert.deepEqual([status().message, done], ['waiting for node a to give up the data of claim data', ['verify']]);
+      await h.client.delete(PERSISTENTVOLUMES, '', 'data');
+      await h.clock.advance(5_000);
+      assert.deepEqual(done, ['verify', 'purge a:data', 'load a']);
+    });
+
+    it('read the backup first where nothing can be staged, and mark the old volume for the trash', async () => {
+      room = new BackupError('not found', 'ERR_UNSUPPORTED');
+      const [old] = uids();
+      await endPod();
+      const status = await restore({ claim: 'data' }, true);
+      assert.deepEqual([done[0], all(PERSISTENTVOLUMES)[0].metadata.annotations[REPLACED]], ['verify', old]);
+      assert.match(status().warnings.join(), /node a has an earlier release/);
+    });
+
+    it("let the scheduler place a claim whose pod cannot run at today's data, or whose pool has failed", async () => {
+      room = new Error('the pool is read-only');
+      assert.match((await restore({ claim: 'data' }, true))().message, /read-only.*--allow-data-loss/);
+      await endPod();
+      seedDatabase(mounting(CLAIM), {}, '');
+      const status = await restore({ claim: 'data' }, true);
+      assert.deepEqual([status().replaced.successors[0].way, done], ['later', ['verify']]);
+    });
+
+    it('start the workloads again if the staged data is gone when they have stopped', async () => {
+      const before = [specs(), uids()];
+      const status = await restore({}, true);
+      staged.delete('a:data');
+      await endPod();
+      await h.clock.advance(5_000);
+      assert.equal(status().message, 'nothing was replaced: claim data: its staged data is gone');
+      assert.deepEqual([specs(), uids(), done, staged.size], [...before, [], 0]);
+    });
+
+    for (const step of ['staging', 'stopping']) {
+      it(`leave the old data in service if they are deleted while ${step}`, async () => {
+        const before = [specs(), uids()];
+        if (step === 'staging') reading = (signal) => h.clock.sleep(3_600_000, signal);
+        await restore({}, true);
+        assert.ok(staged.size > 0);
+        await deleteRestore();
+        assert.deepEqual([specs(), uids(), done, staged.size, all(BACKUPRESTORES)], [...before, [], 0, []]);
+      });
+    }
+
+    it('finish a swap that has begun, although they are deleted and the repository is gone', async () => {
+      const before = specs();
+      const hold = (finalizers: string[]) =>
+        h.client.patch(PERSISTENTVOLUMECLAIMS, 'shop', 'data', 'merge', { metadata: { finalizers } });
+      await hold(['example.com/slow']);
+      await endPod();
+      assert.match((await restore({}, true))().message, /^moving claims to the trash/);
+      taken = [];
+      await deleteRestore();
+      await hold([]);
+      await h.clock.advance(5_000);
+      assert.deepEqual([done, specs(), all(BACKUPRESTORES)], [['replace a:/srv/db', 'replace a:data'], before, []]);
     });
 
     it('change nothing if the newest backup has a problem, or a pod without a workload uses the data', async () => {

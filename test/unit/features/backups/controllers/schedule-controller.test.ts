@@ -35,6 +35,8 @@ class FakeActions implements BackupActions {
   hasMajority = () => this.majority;
   holdInstant = (_node: string, volumes: readonly string[]) =>
     this.act('hold', () => volumes.map((volume) => ({ volume, alias: `held-${volume}` })));
+  staging = (): never => assert.fail('no restore here replaces data');
+  movedBytes = (): number => 0;
   runHook = (hook: Hook) => this.act('hook', () => void this.hooks.push(hook));
 
   get states(): string[] {
@@ -302,6 +304,15 @@ describe('a backup schedule', () => {
     await h.clock.advance(12 * HOUR);
     assert.deepEqual([count('volume'), backupsIn(fake.snapshots ?? []).map(({ affected }) => affected)], [1, [['ns']]]);
     assert.match(warnings(), /claim ns\/more: the namespace has used its 12 hours/);
+  });
+
+  it('saves a volume for days over a slow link', async () => {
+    const bytesPerMs = 125;
+    fake.movedBytes = () => h.clock.monotonicMs() * bytesPerMs;
+    fake.whileSaving = (_, signal) => h.clock.sleep(50 * HOUR, signal);
+    await start({ schedule: '@every 100h' });
+    await h.clock.advance(50 * HOUR);
+    assert.deepEqual([fake.states, warnings()], [['complete'], '']);
   });
 
   it('interrupts its run when it is deleted', async () => {

@@ -2,12 +2,14 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Command } from '../../../../../src/platform/host/command.js';
+import { systemCommand, type Command } from '../../../../../src/platform/host/command.js';
 import { TIMED_OUT } from '../../../../../src/platform/host/piped-command.js';
 import { Repository } from '../../../../../src/features/backups/node/repository.js';
-import { checkRestic, Restic } from '../../../../../src/features/backups/node/restic.js';
+import { checkRestic, Restic, STREAM_STALL_MS } from '../../../../../src/features/backups/node/restic.js';
+import { ManualClock } from '../../../../simulator/manual-clock.js';
 
 describe('a restic repository', () => {
+  const clock = new ManualClock();
   let scratch: string;
   before(async () => (scratch = await mkdtemp(join(tmpdir(), 'skein-restic-'))));
   after(() => rm(scratch, { recursive: true }));
@@ -15,7 +17,7 @@ describe('a restic repository', () => {
   function open(command: Command, signal = new AbortController().signal): Repository {
     const credentials = { passphrase: 'passphrase', accessKeyId: 'id', secretAccessKey: 'secret' };
     return new Repository(
-      new Restic({ command, scratch, machine: 'here' }, { url: 's3:host/bucket' }, credentials, signal),
+      new Restic({ command, clock, scratch, machine: 'here' }, { url: 's3:host/bucket' }, credentials, signal),
     );
   }
 
@@ -33,6 +35,28 @@ describe('a restic repository', () => {
       message: 'restic cat took longer than 30 s: retrying: unknown access key',
     });
     assert.deepEqual(await open(taking({ snapshots: 300, cat: 2 })).list(), []);
+  });
+
+  it('saves for as long as the bytes advance, and gives up when they stop', async () => {
+    // This restic reads its input to the end.
+    const script = 'cat >/dev/null; echo \'{"snapshot_id":"0123abcd"}\'';
+    const reading: Command = {
+      run(program, args, options) {
+        const at = args.indexOf('restic');
+        if (args.includes('unlock')) return Promise.resolve({ code: 0, stdout: '', stderr: '' });
+        return systemCommand.run(program, at < 0 ? args : [...args.slice(0, at), 'sh', '-c', script], options);
+      },
+    };
+    async function* slowly(pauseMs: number, count: number) {
+      for (let sent = 0; sent < count; sent++) {
+        yield Buffer.alloc(2 ** 16);
+        await clock.advance(pauseMs);
+      }
+    }
+    const name = { id: '20260131-120000-abcde', cluster: 'c', schedule: 's' };
+    const { bytes } = await open(reading).savePart(name, 'data.tar', slowly(STREAM_STALL_MS - 1, 50));
+    assert.equal(bytes, 50 * 2 ** 16);
+    await assert.rejects(open(reading).savePart(name, 'data.tar', slowly(STREAM_STALL_MS, 2)), { code: 'ERR_STALLED' });
   });
 
   const answering = (code: number, stderr: string, stdout = ''): Command => ({

@@ -1,0 +1,62 @@
+/** The `pool` method, which reads the figures for `shares.ts` from btrfs's quota groups. It walks no files. */
+import { statfs } from 'node:fs/promises';
+import type { PoolUse } from '../../../api/storage/pool-use.js';
+import { waitAtMost } from '../../../base/at-most.js';
+import type { Clock } from '../../../base/clock.js';
+import type { NodeHandlers } from '../../../client/node-calls/calls.js';
+import { runOrThrow, type Command } from '../../../platform/host/command.js';
+import { isMountPoint } from '../../../platform/host/mounts.js';
+import type { MachinePool } from '../pool/machine-pool.js';
+import { sharesOf, type Subvolume } from './shares.js';
+
+export interface PoolUseDeps {
+  readonly clock: Clock;
+  readonly command: Command;
+  readonly pool: MachinePool;
+}
+
+/** Quota groups count only what is committed. A busy pool answers with the figures of its last commit. */
+const COMMIT_MS = 2_000;
+/** Where the pool is in the data directory, which is what its paths begin with if that is on btrfs itself. */
+const NESTED_POOL = 'volumes/btrfs/';
+const SUBVOLUME = /^ID (\d+) gen \d+ top level \d+ parent_uuid (\S+) +uuid (\S+) +path (\S.*)$/;
+
+export const poolHandlers = (deps: PoolUseDeps): NodeHandlers => ({
+  'pool.use': async () => ({ pool: await poolUse(deps) }),
+});
+
+/** Undefined on a machine without a btrfs pool. */
+export async function poolUse({ clock, command, pool }: PoolUseDeps): Promise<PoolUse | undefined> {
+  if (!(await pool.hasBtrfs())) return undefined;
+  const { root } = await pool.btrfs();
+  const btrfs = (...args: string[]) => runOrThrow(command, 'btrfs', [...args, root], { disk: root });
+  await waitAtMost(clock, COMMIT_MS, command.run('btrfs', ['filesystem', 'sync', root], { disk: root }));
+  const isOwn = await isMountPoint(root);
+  const subvolumes = subvolumesIn(await btrfs('subvolume', 'list', '-q', '-u'), await btrfs('qgroup', 'show', '--raw'));
+  const data = isOwn ? /^Data, \w+: total=\d+, used=(\d+)$/m.exec(await btrfs('filesystem', 'df', '--raw')) : null;
+  const { blocks, bfree, bsize } = await statfs(root);
+  const used = (blocks - bfree) * bsize;
+  const shares = sharesOf(isOwn ? subvolumes : subvolumes.flatMap(inNestedPool), {
+    usedBytes: used,
+    dataBytes: data ? Number(data[1]) : undefined,
+  });
+  return { ...shares, used, free: (await pool.space()).freeBytes };
+}
+
+function inNestedPool(subvolume: Subvolume): Subvolume[] {
+  const at = `/${subvolume.path}`.indexOf(`/${NESTED_POOL}`);
+  return at < 0 ? [] : [{ ...subvolume, path: subvolume.path.slice(at + NESTED_POOL.length) }];
+}
+
+function subvolumesIn(listing: string, quotas: string): Subvolume[] {
+  const rows = quotas.split('\n').map((line) => line.trim().split(/\s+/));
+  const groups = new Map(rows.map(([id, referenced, exclusive]) => [id, [Number(referenced), Number(exclusive)]]));
+  return listing.split('\n').flatMap((line) => {
+    const [, id, parent, uuid = '', path = ''] = SUBVOLUME.exec(line) ?? [];
+    const [referenced = NaN, exclusive = NaN] = groups.get(`0/${id}`) ?? [];
+    // A pod can give a subvolume a name that looks like further lines, so each counts once.
+    groups.delete(`0/${id}`);
+    if (!Number.isSafeInteger(referenced) || !Number.isSafeInteger(exclusive)) return [];
+    return [{ path, uuid, parentUuid: parent === '-' ? undefined : parent, referenced, exclusive }];
+  });
+}
