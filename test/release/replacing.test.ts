@@ -210,4 +210,23 @@ describe('a restore that replaces data', function () {
     await allEnded();
     assert.deepEqual(await staged(), []);
   });
+
+  it("keeps a deleted claim's data while `volume load` fills its successor, and says how to give it up", async () => {
+    const archives = join(folder, 'archives');
+    await succeeds('volume', 'save', archives);
+    const scale = (replicas: number) =>
+      cluster.kubectlMust(1, ['-n', 'shop', 'scale', 'statefulset/db', `--replicas=${replicas}`]);
+    await scale(0);
+    await cluster.kubectlMust(1, ['-n', 'shop', 'delete', 'pvc/data-db-0']);
+    const { id } = await until('the data is in the trash', async () => (await trash())[0]);
+    await scale(1);
+    await until('the pod has an empty volume', async () => (await inside('ls /data')) === '');
+    const { code, text } = await skein('volume', 'load', archives);
+    assert.equal(code, 1);
+    assert.ok(text.includes(`skein volume trash purge h1/${id}`), text);
+    assert.deepEqual([(await trash())[0].id, await inside('ls -A /data')], [id, '']);
+    await succeeds('volume', 'trash', 'purge', '--yes', `h1/${id}`);
+    await succeeds('volume', 'load', archives);
+    assert.equal(await contents(), saved);
+  });
 });

@@ -11,6 +11,7 @@ import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import type { Bytes } from '../../../platform/host/piped-command.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { PoolError } from '../pool/volume-pool.js';
+import { PoolTrashDisk } from '../trash/pool-trash-disk.js';
 import type { Room } from '../trash/trash-disk.js';
 import { writeBack } from '../write-back.js';
 import { Refusal } from './archive-error.js';
@@ -151,6 +152,11 @@ export class VolumeFiller {
         // btrfs does not count what it has not written yet.
         await writeBack(this.command, path);
         room = await this.roomAt(path, spared);
+        if (needed + MIB > room && path.startsWith(this.pool.mount)) {
+          // What was erased to make room for this load is freed in the background.
+          await new PoolTrashDisk(this.command, this.pool).settle('btrfs');
+          room = await this.roomAt(path, spared);
+        }
         if (needed + MIB > room) throw new PoolError('ERR_POOL_FULL', 'not enough free space for the files');
         room = Math.min(room, MEASURE_BYTES);
       }

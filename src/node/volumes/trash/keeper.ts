@@ -152,7 +152,8 @@ export class TrashKeeper implements Service {
     try {
       await this.trash.maintain();
       await this.search();
-      const entries = [...(await this.trash.list()), ...[...this.unreferenced.values()].map(({ entry }) => entry)];
+      const unreferenced = [...this.unreferenced.values()].map(({ entry }) => entry).filter(({ id }) => !isStaged(id));
+      const entries = [...(await this.trash.list()), ...unreferenced];
       void this.measure(entries);
       for (const cause of ['deleted', 'set-aside']) {
         const sizes = entries.filter((entry) => entry.cause === cause).map(({ id }) => this.sizes.get(id) ?? 0);
