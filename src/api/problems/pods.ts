@@ -101,8 +101,14 @@ function overdue({ metadata, spec }: Pod, nowMs: number): Diagnosis | undefined 
   };
 }
 
-function failed({ status }: Pod): Diagnosis {
-  const failure = status?.containerStatuses?.find(({ state }) => state?.terminated && state.terminated.exitCode !== 0);
+function failed({ spec, status }: Pod): Diagnosis {
+  const hasFailed = ({ state }: ContainerStatus) => state?.terminated && state.terminated.exitCode !== 0;
+  // A sidecar is stopped when its pod ends, so its exit code explains nothing.
+  const isSidecar = (name: string) =>
+    spec?.initContainers?.some((one) => one.name === name && one.restartPolicy === 'Always');
+  const init = status?.initContainerStatuses?.find((one) => hasFailed(one) && !isSidecar(one.name));
+  const failure = init ?? status?.containerStatuses?.find(hasFailed);
+  const subject = init ? `Its init container ${init.name}` : 'It';
   const ended = failure?.state?.terminated;
   if (status?.reason === 'Evicted')
     return {
@@ -113,7 +119,7 @@ function failed({ status }: Pod): Diagnosis {
     };
   return {
     summary: 'has failed',
-    cause: ended ? `It ${endText(ended)}.` : (status?.message ?? status?.reason ?? 'No reason was reported.'),
+    cause: ended ? `${subject} ${endText(ended)}.` : (status?.message ?? status?.reason ?? 'No reason was reported.'),
     remedy: ended ? endRemedy(ended) : 'Its events may tell more.',
     message: ended?.message,
     log: failure && { container: failure.name, previous: false },

@@ -34,6 +34,20 @@ const clash = (namespace: string) => ({
 });
 
 describe('the list of problems', () => {
+  it('names the init container that made a pod fail, and not the sidecar that was stopped for it', () => {
+    const ended = (name: string, exitCode: number) => ({ name, state: { terminated: { exitCode } } });
+    const pod = {
+      metadata: { namespace: 'shop', name: 'web' },
+      spec: {
+        initContainers: [{ name: 'proxy', restartPolicy: 'Always' }, { name: 'migrate' }],
+        containers: [{ name: 'web' }],
+      },
+      status: { phase: 'Failed', initContainerStatuses: [ended('proxy', 137), ended('migrate', 3)] },
+    };
+    const [{ cause, log } = {}] = found({ pods: [pod] });
+    assert.deepEqual([cause, log?.container], ['Its init container migrate exited with code 3.', 'migrate']);
+  });
+
   it('names the releases of a half-finished upgrade, and ignores upstream kubelets', () => {
     const nodes = [node('a', NEW), node('k', 'v1.34.0')];
     assert.deepEqual(found({ nodes }), []);
