@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { uptime } from 'node:os';
-import { basename } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { VOLUME_FENCE_MS } from '../../src/node/volumes/replicated/lease-plan.js';
 import { pidsCgroupOf } from '../../src/node/runtime/process-limits.js';
@@ -13,6 +12,7 @@ import { must, run } from '../e2e/harness/command.js';
 import { note } from '../e2e/harness/report.js';
 import { eventually } from '../support/eventually.js';
 import { isFrozen } from '../support/frozen.js';
+import { SlowDisk } from './slow-disk.js';
 
 const WAIT_MS = 120_000;
 const LOAD_MS = 40_000;
@@ -42,23 +42,18 @@ const pod = (name: string, script: string, volume: object = { emptyDir: {} }) =>
 
 describe('a starved machine', function () {
   this.timeout(300_000);
-  let device: string | undefined;
+  let disk: SlowDisk | undefined;
   let api: Api;
   const machine = () => `/sys/fs/cgroup${IS_V2 ? '' : '/pids'}/skein-lab-${cluster.lab.name}/h1`;
 
-  /** Writeback is not charged to a pod on cgroup v1, so the device is limited in the root cgroup. */
-  async function throttle(bytesPerSecond: number): Promise<void> {
-    const numbers = (await readFile(`/sys/block/${basename(device!)}/dev`, 'utf8')).trim();
-    await writeFile('/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device', `${numbers} ${bytesPerSecond}`);
-  }
-
   // This runs before the lab goes down.
   after(async () => {
-    if (device === undefined) return;
+    if (disk === undefined) return;
     await run('fsfreeze', ['--unfreeze', cluster.agent(1).dataDir]);
-    if (!IS_V2) await throttle(0);
+    await disk.limit(undefined);
   });
   const cluster = useCluster(3, { agents: false, env: { SKEIN_EVICTION_HARD: 'nodefs.available<1%' } });
+  after(() => disk?.close());
 
   async function start(manifest: ReturnType<typeof pod>): Promise<void> {
     await api.call('POST', PODS, manifest);
@@ -69,11 +64,8 @@ describe('a starved machine', function () {
   before(async () => {
     const { dataDir } = cluster.agent(1);
     await mkdir(dataDir, { recursive: true });
-    await must('truncate', ['--size=8G', `${dataDir}.img`]);
-    await must('mkfs.ext4', ['-q', `${dataDir}.img`]);
-    // The device is detached with the last mount.
-    await must('mount', ['-o', 'loop', `${dataDir}.img`, dataDir]);
-    device = (await must('findmnt', ['-no', 'SOURCE', dataDir])).trim();
+    disk = await SlowDisk.open('8G');
+    await disk.mount(dataDir);
     await rmdir(`${dataDir}/lost+found`);
     await mkdir(machine(), { recursive: true });
     await writeFile(`${machine()}/pids.max`, String(MACHINE_PIDS));
@@ -125,16 +117,15 @@ describe('a starved machine', function () {
     await api.call('DELETE', `${PODS}/leak`);
   });
 
-  it("renews a volume's Lease while a pod writes large files to a slow disk", async function () {
-    if (IS_V2) this.skip();
-    await throttle(BYTES_PER_SECOND);
+  it("renews a volume's Lease while a pod writes large files to a slow disk", async () => {
+    await disk!.limit(BYTES_PER_SECOND);
     await start(
       pod('download', 'while :; do dd if=/dev/zero of=/data/part bs=1M count=250; mv /data/part /data/file; done'),
     );
     const gapMs = await longestGapMs(LOAD_MS);
     note(`renewals were at most ${gapMs} ms apart`);
     const events = await api.list('/api/v1/namespaces/default/events');
-    await throttle(0);
+    await disk!.limit(undefined);
     await api.call('DELETE', `${PODS}/download`);
     assert.ok(gapMs < VOLUME_FENCE_MS);
     assert.deepEqual(
