@@ -15,6 +15,8 @@ const CALM_MS = 45_000;
 class History {
   private readonly images = new Map<string, DiskImage>();
   private readonly endings = new Set<() => void>();
+  /** The volumes whose last copy was destroyed by one of this history's faults. Only their loss is excused. */
+  private readonly destroyed = new Set<string>();
   private changedMs = 0;
 
   constructor(private readonly world: World) {}
@@ -47,11 +49,11 @@ class History {
     },
     rollback: (machine) => {
       this.switchOff(machine, true);
-      machine.image = (this.images.get(machine.name) ?? machine.image).copy();
+      this.changeDisks(() => (machine.image = (this.images.get(machine.name) ?? machine.image).copy()));
     },
     wipe: (machine) => {
       this.switchOff(machine, true);
-      machine.image = new DiskImage();
+      this.changeDisks(() => (machine.image = new DiskImage()));
     },
     clone: (machine) => {
       const { world } = this;
@@ -61,10 +63,10 @@ class History {
       if (mayBeUnfenced || world.machines.length > world.peers.length) return;
       const image = (world.random.int(2) === 0 && this.images.get(machine.name)) || machine.image;
       const clone = new VolumeMachine(world, machine.name, image.copy(), `${machine.name}'`);
-      world.add(clone);
+      this.changeDisks(() => world.add(clone));
       this.later(() => {
         clone.switchOff(true);
-        world.machines.splice(world.machines.indexOf(clone), 1);
+        this.changeDisks(() => world.machines.splice(world.machines.indexOf(clone), 1));
       });
     },
     'scale to 0': () => {
@@ -266,16 +268,30 @@ class History {
       if (round > 1) this.giveUp();
       world.deletePod();
     }
-    const isAllLost = world.machines.every(
-      ({ name, image }) =>
-        !world.volume.metadata.annotations?.['volumes.skein.dev/copies']?.includes(name) ||
-        (!image.volume && image.snapshots.size === 0),
-    );
-    const isOnNoDisk = (name: string) =>
-      world.machines.map((one) => one.imageOf(name)).every(({ volume, snapshots }) => !volume && snapshots.size === 0);
-    if ((isAllLost || world.volumeNames.some(isOnNoDisk)) && hadLoss) world.note('all disks lost');
+    const lost = world.volumeNames.filter((name) => this.isLost(name));
+    if (lost.some((name) => this.destroyed.has(name))) world.note('all disks lost');
     else if (this.isBeyondRepair()) world.note('no sound copy');
     else world.fail(`the volume did not recover; last Event: ${world.lastEvent}`);
+  }
+
+  /** No machine that is listed for the copies has the volume or a snapshot of it. */
+  private isLost(name: string): boolean {
+    const listed = this.world.volume.metadata.annotations?.['volumes.skein.dev/copies'];
+    return this.world.machines
+      .filter((machine) => name !== SIM_VOLUME || listed?.includes(machine.name))
+      .map((machine) => machine.imageOf(name))
+      .every(({ volume, snapshots }) => !volume && snapshots.size === 0);
+  }
+
+  /** Every fault that replaces, adds or removes a disk goes through here. */
+  private changeDisks(change: () => unknown): void {
+    const { volumeNames } = this.world;
+    const lostBefore = volumeNames.filter((name) => this.isLost(name));
+    change();
+    for (const name of volumeNames) {
+      if (!this.isLost(name)) this.destroyed.delete(name);
+      else if (!lostBefore.includes(name)) this.destroyed.add(name);
+    }
   }
 
   private isRotten(machine: VolumeMachine): boolean {
