@@ -8,7 +8,7 @@ import { eventually } from '../support/eventually.js';
 
 describe('machines that move', function () {
   this.timeout(180_000);
-  const cluster = useCluster(2, { agents: false });
+  const cluster = useCluster(2, { agents: false, problems: [] });
   const elsewhere = (host: number, shift: number) =>
     cluster.agent(host).address.replace(/\d+$/, (last) => String(Number(last) + shift));
 

@@ -20,14 +20,14 @@ import {
   type V1ConfigMap,
   type V1Status,
 } from '@kubernetes/client-node';
-import { useCluster } from './harness/cluster.js';
+import { useSharedCluster } from './harness/shared-cluster.js';
 import { eventually } from '../support/eventually.js';
 
-const NAMESPACE = 'default';
+const NAMESPACE = 'client-library';
 
 describe('the JavaScript client library', function () {
   this.timeout(180_000);
-  const cluster = useCluster(2);
+  const cluster = useSharedCluster(NAMESPACE);
   let config: KubeConfig;
   let core: CoreV1Api;
 

@@ -41,7 +41,7 @@ const SETUP = `  setup:
 
 describe('a Compose project', function () {
   this.timeout(360_000);
-  const cluster = useCluster(1);
+  const cluster = useCluster(1, { problems: [] });
   const project = useProject(cluster);
   const kubectl = (...args: string[]) => cluster.kubectlMust(1, ['-n', 'shop', ...args]);
   const names = async (kinds: string) => (await kubectl('get', kinds, '-o', 'name')).trim().split('\n');

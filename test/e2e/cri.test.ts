@@ -10,7 +10,7 @@ const WAIT_MS = 60_000;
 
 describe('a cluster on a CRI runtime', function () {
   this.timeout(180_000);
-  const cluster = useCluster(2, { runtime: 'cri' });
+  const cluster = useCluster(2, { runtime: 'cri', problems: [] });
   const kubectl = (...line: string[]) => cluster.kubectlMust(1, line);
   const create = async (path: string, object: object) => (await cluster.api(1)).call('POST', path, object);
   const read = async (name: string) => (await cluster.api(1)).get(`${PODS}/${name}`);

@@ -50,7 +50,7 @@ ${pod('sandboxed', '{}', 'runtimeClassName: missing')}`;
 
 describe('devices', function () {
   this.timeout(180_000);
-  const cluster = useCluster(1, { agents: false });
+  const cluster = useCluster(1, { agents: false, problems: [] });
   let kubeletDir: string | undefined;
   let plugin: TestDevicePlugin | undefined;
   let driver: TestDraDriver | undefined;

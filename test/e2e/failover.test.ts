@@ -15,7 +15,7 @@ const MINORITY_SECONDS = 15;
 
 describe('a cluster of three loses peers', function () {
   this.timeout(400_000);
-  const cluster = useCluster(3, { env: { SKEIN_MINORITY_EVICTION_SECONDS: String(MINORITY_SECONDS) } });
+  const cluster = useCluster(3, { env: { SKEIN_MINORITY_EVICTION_SECONDS: String(MINORITY_SECONDS) }, problems: [] });
 
   before('workloads are up', async () => {
     await cluster.createNamespace(LOAD, 1);

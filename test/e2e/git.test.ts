@@ -5,7 +5,7 @@ import { composeFile, IMAGE, PATIENCE_MS, useGit, WEB } from './harness/git.js';
 
 describe('skein git', function () {
   this.timeout(2 * PATIENCE_MS);
-  const cluster = useCluster(1, { runtime: 'docker' });
+  const cluster = useCluster(1, { runtime: 'docker', problems: [] });
   const { server, git, ends, serves } = useGit(cluster);
 
   it('builds and deploys a repository, follows a push, and leaves the project running when it is removed', async () => {

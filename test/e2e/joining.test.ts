@@ -14,7 +14,7 @@ import { eventually } from '../support/eventually.js';
 
 describe('joining a cluster', function () {
   this.timeout(180_000);
-  const cluster = useCluster(2, { agents: false });
+  const cluster = useCluster(2, { agents: false, problems: [] });
 
   before('the first agent founds', async () => {
     await cluster.agent(1).start();

@@ -53,7 +53,7 @@ spec:
 
 describe('kubectl and containers', function () {
   this.timeout(180_000);
-  const cluster = useCluster(2);
+  const cluster = useCluster(2, { problems: [] });
   let directory: string;
   const program = (version: string) => ({ program: kubectlOf(version) as string, timeoutMs: 90_000 });
   const kubectl = (version: string, line: string[], input = '') =>

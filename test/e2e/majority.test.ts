@@ -6,7 +6,7 @@ import { eventually } from '../support/eventually.js';
 
 describe('one of two machines', function () {
   this.timeout(180_000);
-  const cluster = useCluster(2);
+  const cluster = useCluster(2, { problems: [] });
 
   const lease = (name: string) => ({
     apiVersion: 'coordination.k8s.io/v1',

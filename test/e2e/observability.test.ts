@@ -7,13 +7,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parse, parseAllDocuments } from 'yaml';
 import type { Endpoints, Node } from '../../src/api/types/core-v1.js';
-import { useCluster, type Cluster } from './harness/cluster.js';
+import type { Cluster } from './harness/cluster.js';
 import { must } from './harness/command.js';
 import { ROOT } from './harness/lab.js';
+import { useSharedCluster } from './harness/shared-cluster.js';
 import { loudlySkipped } from './harness/report.js';
 import { eventually } from '../support/eventually.js';
 
-const PODS = '/api/v1/namespaces/default/pods';
+const NAMESPACE = 'observed';
+const PODS = `/api/v1/namespaces/${NAMESPACE}/pods`;
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount';
 const PORT = 19_090;
 
@@ -65,7 +67,7 @@ const withTargets = (config: PrometheusConfig, found: Readonly<Record<string, re
 
 describe('what collectors see of a cluster', function () {
   this.timeout(180_000);
-  const cluster = useCluster(2);
+  const cluster = useSharedCluster(NAMESPACE);
 
   before('a pod speaks on each host', async () => {
     const api = await cluster.api(1);
@@ -89,7 +91,7 @@ describe('what collectors see of a cluster', function () {
     for (const host of [1, 2]) {
       const log = join(cluster.agent(host).dataDir, 'log/containers');
       await eventually(`the log of talker-${host} is kept`, 60_000, async () => {
-        const name = (await readdir(log)).find((one) => one.startsWith(`talker-${host}_default_c-`));
+        const name = (await readdir(log)).find((one) => one.startsWith(`talker-${host}_${NAMESPACE}_c-`));
         const lines = (await readFile(join(log, name as string), 'utf8')).split('\n');
         assert.match(lines[1] as string, new RegExp(`^\\d{4}-\\S+Z stdout F ${host} ends$`));
         return true;
@@ -98,10 +100,19 @@ describe('what collectors see of a cluster', function () {
   });
 
   it('merges the logs of all pods with a label from any peer, also of one that is gone', async () => {
-    await cluster.kubectlMust(1, ['delete', 'pod', 'talker-1']);
+    await cluster.kubectlMust(1, ['-n', NAMESPACE, 'delete', 'pod', 'talker-1']);
     const agent = cluster.agent(2);
     const logs = async (...flags: string[]) => {
-      const { program, args, env } = agent.skein('logs', '-l', 'app=talker', '--data-dir', agent.dataDir, ...flags);
+      const { program, args, env } = agent.skein(
+        'logs',
+        '-n',
+        NAMESPACE,
+        '-l',
+        'app=talker',
+        '--data-dir',
+        agent.dataDir,
+        ...flags,
+      );
       return (await must(program, args, { env })).trim().split('\n');
     };
     const lines = await logs('--since', '1h', '--timestamps');
@@ -167,7 +178,7 @@ describe('what collectors see of a cluster', function () {
         );
         return true;
       });
-      const pod = 'namespace="default",pod="talker-2"';
+      const pod = `namespace="${NAMESPACE}",pod="talker-2"`;
       const asked = [
         'sum(rate(apiserver_request_total{job="apiserver",verb="GET",code="200"}[10s]))',
         'histogram_quantile(0.99, sum by (le) (rate(apiserver_request_duration_seconds_bucket{job="apiserver"}[10s])))',

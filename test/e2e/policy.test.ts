@@ -12,7 +12,7 @@ const JOBS = 6;
 
 describe('NetworkPolicies on two hosts', function () {
   this.timeout(180_000);
-  const cluster = useCluster(2);
+  const cluster = useCluster(2, { problems: [] });
   /** The Service's address. */
   let service = '';
 

@@ -15,7 +15,7 @@ const APP = 'app%3Dweb';
 
 describe('workloads on three hosts', function () {
   this.timeout(180_000);
-  const cluster = useCluster(3);
+  const cluster = useCluster(3, { problems: [] });
   before(function () {
     if (defaultKubectl === undefined) this.skip();
   });

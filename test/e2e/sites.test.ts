@@ -13,7 +13,7 @@ const WAIT_MS = 60_000;
 
 describe('a server and two homes', function () {
   this.timeout(150_000);
-  const cluster = useCluster(3, { agents: false, sites: THREE_SITES });
+  const cluster = useCluster(3, { agents: false, sites: THREE_SITES, problems: [] });
   const sites = new Sites(cluster);
   const { lab } = cluster;
   let publicAddress: string;

@@ -7,7 +7,7 @@ import { describeFailures, WriteLoad } from './harness/write-load.js';
 
 describe('a cluster of two', function () {
   this.timeout(400_000);
-  const cluster = useCluster(2);
+  const cluster = useCluster(2, { problems: [] });
 
   for (const round of ['the holder of the api role', 'whoever holds it then']) {
     it(`goes on in time when one dies: ${round}`, () => assertInTime(killHolder));

@@ -14,6 +14,7 @@ import { copyImages } from './containerd.js';
 import { kubectl, type KubectlOptions } from './kubectl.js';
 import { Lab, noHostsReason, ROOT } from './lab.js';
 import { eventually } from '../../support/eventually.js';
+import { assertOnlyProblems } from './problems.js';
 import { dump, loudlySkipped } from './report.js';
 
 export class Cluster {
@@ -235,15 +236,19 @@ export class Cluster {
   }
 }
 
+interface ClusterOptions {
+  readonly agents?: boolean;
+  readonly sites?: string;
+  readonly runtime?: string;
+  readonly env?: Record<string, string>;
+  /** The titles of the problems that the suite leaves behind. If this is given, any other in `skein status` fails the suite. */
+  readonly problems?: readonly RegExp[];
+}
+
 /** Declares set-up and tear-down of a cluster for the enclosing suite; skipped, loudly, where there can be no hosts. */
 export function useCluster(
   count: number,
-  {
-    agents = true,
-    sites,
-    runtime,
-    env,
-  }: { agents?: boolean; sites?: string; runtime?: string; env?: Record<string, string> } = {},
+  { agents = true, sites, runtime, env, problems }: ClusterOptions = {},
 ): Cluster {
   const cluster = new Cluster(new Lab(runtime));
   let failed = false;
@@ -271,9 +276,13 @@ export function useCluster(
     dump(await cluster.describe());
   });
   after('hosts and agents are gone', async function () {
-    this.timeout(120_000);
+    this.timeout(240_000);
     if (noHostsReason() !== undefined) return;
-    await cluster.close();
+    try {
+      if (problems && !failed) await assertOnlyProblems(cluster.agents, problems);
+    } finally {
+      await cluster.close();
+    }
     if (!failed) await cluster.forgetLogs();
   });
   return cluster;

@@ -41,6 +41,8 @@ function isAlive(pid: number): boolean {
 }
 
 export class Lab {
+  /** Ends the cluster that suites of this process have left running for each other. */
+  static vacate: (() => Promise<void>) | undefined;
   readonly name = process.env['SKEIN_E2E_LAB'] ?? 'e2e';
   private readonly env = { SKEIN_LAB: this.name };
   private readonly ownerFile = `/run/skein-lab/${this.name}/owner`;
@@ -57,6 +59,7 @@ export class Lab {
     if (owner > 0 && owner !== process.pid && isAlive(owner)) {
       throw new Error(`process ${owner} uses the lab ${this.name}: set SKEIN_E2E_LAB to another name`);
     }
+    await Lab.vacate?.();
     await this.down();
     await must(LAB, ['up', String(count), ...options, ...(this.runtime === 'cri' ? ['--cri'] : [])], {
       env: this.env,
