@@ -1,30 +1,32 @@
-// Prints the test files of a tier: all of them, those that portable.txt lists, or the rest. With SKEIN_TEST_BREADTH=0, it leaves out
-// those in breadth.txt.
+// Prints the test files of a tier, by selection.txt. Each further argument is a section that must list them, or with `!` must not.
+// With SKEIN_TEST_BREADTH=0, the section [breadth] is left out.
 //
-//   node test/select.mjs TIER [portable|rest]
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+//   node test/select.mjs TIER|all [[!]SECTION...]
+//   node test/select.mjs --titles SECTION          a pattern for the titles of that section
+import { readdirSync } from 'node:fs';
+import { filesIn, linesOf } from './selection.cjs';
 
-const [tier, part] = process.argv.slice(2);
-const here = (path) => new URL(path, import.meta.url);
+/** These tiers have no folder: they repeat the files of their section. */
+const REPEATS = ['containerd', 'engines'];
 
-function linesOf(list) {
-  const lines = readFileSync(here(list), 'utf8')
-    .split('\n')
-    .filter((line) => line !== '' && !line.startsWith('#'));
-  const stale = lines.find((line) => !existsSync(here(line.replace(/^!/, ''))));
-  if (stale) throw new Error(`test/${list} lists ${stale}, which does not exist`);
-  return lines;
+function filesOf(tier, sections) {
+  const isRepeat = REPEATS.includes(tier);
+  const folder = isRepeat || tier === 'all' ? '' : `${tier}/`;
+  const conditions = [
+    ...sections,
+    ...(isRepeat ? [tier] : []),
+    ...(process.env.SKEIN_TEST_BREADTH === '0' ? ['!breadth'] : []),
+  ];
+  const filters = conditions.map((section) => {
+    const isListed = filesIn(section.replace(/^!/, ''));
+    return (file) => isListed(file) !== section.startsWith('!');
+  });
+  return readdirSync(new URL(`./${folder}`, import.meta.url), { recursive: true, encoding: 'utf8' })
+    .map((file) => `test/${folder}${file}`)
+    .filter((file) => file.endsWith('.test.ts') && filters.every((accepts) => accepts(file)))
+    .toSorted((a, b) => a.localeCompare(b, 'en'));
 }
 
-const rules = linesOf('portable.txt').map((line) => ({
-  path: line.replace(/^!/, ''),
-  part: line.startsWith('!') ? 'rest' : 'portable',
-}));
-const leftOut = process.env.SKEIN_TEST_BREADTH === '0' ? linesOf('breadth.txt') : [];
-
-const partOf = (file) => rules.findLast(({ path }) => file.startsWith(path))?.part ?? 'rest';
-const files = readdirSync(here(tier), { recursive: true, encoding: 'utf8' })
-  .map((file) => `${tier}/${file}`)
-  .filter((file) => file.endsWith('.test.ts') && !leftOut.includes(file) && (!part || partOf(file) === part))
-  .toSorted((a, b) => a.localeCompare(b, 'en'));
-for (const file of files) process.stdout.write(`test/${file}\n`);
+const [first, ...rest] = process.argv.slice(2);
+const lines = first === '--titles' ? [linesOf(rest[0]).join('|')] : filesOf(first, rest);
+for (const line of lines) process.stdout.write(`${line}\n`);

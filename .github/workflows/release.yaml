@@ -39,4 +39,5 @@ jobs:
           name: ${{ inputs.command }}
           path: |
             dist/${{ inputs.command }}
-            docs/internals/release-check.md
+            test/release/verdicts.md
+            test/release/record.json

@@ -1,18 +1,10 @@
-// Finds the files on which a step's verdict depends: those that the release is built from, those that the step's code names, and
-// whatever these import or name in turn. It reads text and runs nothing. A folder, a pattern or a computed path stands for every
-// file that begins like it, so a doubt makes a step run again.
-import { existsSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+// Finds the files on which a step's verdict depends: those that the step's code names, whatever these import or name in turn, and those
+// that the release is built from. A step that starts no build, or that records what it executes, depends on less of the source.
+import { readFileSync } from 'node:fs';
+import { BUILD, isSource, namesBuild, pathsIn } from '../test.d/graph.mjs';
 
-const BUILD =
-  /^((src|native|config|packaging|scripts\/release\.d)\/|scripts\/(release|build-ui\.mjs)$|(package|tsconfig)[^/]*\.json$)/;
 /** A step depends only on its own functions in this file. */
 const DRIVER = 'scripts/release-check';
-const IS_CODE = /\.([cm]?js|tsx?|sh)$|\/[^./]+$/;
-const COMMENT_LINE = /^\s*(# |\/\/|\/\*|\* )/;
-/** The end of a host name, as in `shop.test/`, is not a folder. */
-const PATH_FROM_ROOT = /(?<!\w\.)\b(?:test|scripts|docs)\/[\w./-]*/g;
-const RELATIVE_PATH = /(?<=['"`])\.\.?\/[\w./-]*|(?<=new URL\(['`])[\w.][\w./-]*/g;
 
 /** The function of a step and all that it calls, from the output of bash's `declare -f`. */
 export function codeOf(step, declarations) {
@@ -24,33 +16,15 @@ export function codeOf(step, declarations) {
   return [...called].map((name) => bodies.get(name)).join('\n');
 }
 
-function pathsNamedBy(file) {
-  if (!IS_CODE.test(file) || !existsSync(file)) return [];
-  const lines = readFileSync(file, 'utf8').split('\n');
-  const text = lines.filter((line) => !COMMENT_LINE.test(line)).join('\n');
-  const relative = (text.match(RELATIVE_PATH) ?? []).map((path) => join(dirname(file), path));
-  if (/import\.meta\.dirname|__dirname/.test(text)) relative.push(`${dirname(file)}/`);
-  // The parts of the script NAME are in NAME.d.
-  return [...(text.match(PATH_FROM_ROOT) ?? []), ...relative, `${file}.d/`];
-}
+export const isRecorded = (code) => /\brecord_source\b/.test(code);
 
-/** Returns a function from a step's code to its inputs among `files`. */
-export function inputFinder(files) {
-  const known = new Set(files);
-  const resolve = (path) => {
-    const exact = [path, path.replace(/\.js$/, '.ts')].find((name) => known.has(name));
-    const found = exact ? [exact] : files.filter((file) => file.startsWith(path));
-    return found.filter((file) => file !== DRIVER && !BUILD.test(file));
-  };
-  const named = new Map();
-  return (code) => {
-    const mocha = code.includes('mocha') && known.has('.mocharc.json') ? readFileSync('.mocharc.json', 'utf8') : '';
-    const own = new Set((`${code} ${mocha}`.match(PATH_FROM_ROOT) ?? []).flatMap(resolve));
-    if (mocha) own.add('.mocharc.json');
-    for (const file of own) {
-      if (!named.has(file)) named.set(file, pathsNamedBy(file).flatMap(resolve));
-      for (const next of named.get(file)) own.add(next);
-    }
-    return files.filter((file) => BUILD.test(file) || own.has(file));
-  };
+/** The inputs of a step, given its code. For a recorded step, the source that it executed comes on top. */
+export function inputsOf(code, graph) {
+  const mocha = code.includes('mocha') ? graph.resolve('.mocharc.json') : [];
+  const named = pathsIn([code, ...mocha.map((file) => readFileSync(file, 'utf8'))].join(' '));
+  const own = graph.reach([...mocha, ...named.flatMap((path) => graph.resolve(path))]);
+  const mayRunAll = !isRecorded(code) && (namesBuild(code) || graph.runsBuild(own));
+  return graph.files.filter(
+    (file) => file !== DRIVER && (own.has(file) || (BUILD.test(file) && (mayRunAll || !isSource(file)))),
+  );
 }

@@ -7,32 +7,38 @@
 //   keys STEP...             the hash of each step's inputs, as JSON
 //   due OPTIONS STEP...      the steps that have not passed on these inputs
 //   varying STEP...          the steps that do more in a search
-//   record STEP VERDICT COMMIT SECONDS OPTIONS KEYS STEP...
-import { spawnSync } from 'node:child_process';
+//   record STEP VERDICT COMMIT SECONDS OPTIONS KEYS NOTES STEP...     NOTES is the folder in which the step has noted what it executed
 import { createHash } from 'node:crypto';
-import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { codeOf, inputFinder } from './inputs.mjs';
+import { concernOf, editOf } from '../test.d/edits.mjs';
+import { git, gitList, isCommit, textAt } from '../test.d/git.mjs';
+import { Graph, isSource } from '../test.d/graph.mjs';
+import { COMMITTED, executedIn, readRecord, writeRecord } from '../test.d/record.mjs';
+import { codeOf, inputsOf, isRecorded } from './inputs.mjs';
 
-const PAGE = 'docs/internals/release-check.md';
+const PAGE = 'test/release/verdicts.md';
+const RECORD = 'test/release/record.json';
 /** These pages report a run, so a change to them leaves its verdicts valid. */
-const REPORTS = [PAGE, 'docs/concepts/conformance.md', 'docs/concepts/benchmarks.md', 'docs/operate/known-issues.md'];
+const REPORTS = [
+  PAGE,
+  RECORD,
+  COMMITTED,
+  'docs/concepts/conformance.md',
+  'docs/concepts/benchmarks.md',
+  'docs/operate/known-issues.md',
+];
 const SOURCE = ['--', '.', ...REPORTS.map((path) => `:!${path}`)];
 
 const HEAD = `# Release check
 
 Written by \`scripts/release-check\`, whose \`--help\` describes the steps. A release needs every step passed without options. The last
-column is a hash of the step's inputs, and a verdict holds for as long as they have that hash. A \`+\` marks uncommitted changes.
+column is a hash of the step's inputs, and a verdict holds for as long as they have that hash. A run with uncommitted changes gives no verdict.
 
 | step | verdict | commit | seconds | options | inputs |
 |---|---|---|--:|---|---|
 `;
-
-function git(...args) {
-  const { status, stdout, stderr } = spawnSync('git', args, { encoding: 'utf8', maxBuffer: Infinity });
-  if (status !== 0) throw new Error(`git ${args[0]} failed: ${stderr}`);
-  return stdout.trim();
-}
 
 const commitUnderTest = () =>
   git('log', '-1', '--format=%H', ...SOURCE).slice(0, 10) + (git('status', '--porcelain', ...SOURCE) ? '+' : '');
@@ -40,22 +46,20 @@ const commitUnderTest = () =>
 const [releases, command, ...args] = process.argv.slice(2);
 const declarations = await text(process.stdin);
 
-const list = (name, ...options) =>
-  git(name, '-z', ...options, ...SOURCE)
-    .split('\0')
-    .filter(Boolean);
+const list = (name, ...options) => gitList(name, ...options, ...SOURCE);
 /** Each file's mode, hash and name. */
 const committed = new Map(list('ls-files', '--stage').map((entry) => [entry.split('\t')[1], entry]));
 const changed = new Set([
   ...list('diff', '--name-only', '--no-renames', 'HEAD'),
   ...list('ls-files', '--others', '--exclude-standard'),
 ]);
-const inputsOf = inputFinder([...new Set([...committed.keys(), ...changed])]);
+const graph = new Graph([...new Set([...committed.keys(), ...changed])]);
+const executed = readRecord(RECORD);
 
 /** Empty if an input has uncommitted changes, because some steps test a clone. */
 function keyOf(step) {
   const code = codeOf(step, declarations);
-  const files = inputsOf(code);
+  const files = inputsOf(code, graph);
   if (files.some((file) => changed.has(file))) return '';
   const parts = [releases, code, ...files.map((file) => committed.get(file))];
   return createHash('sha256').update(parts.join('\n')).digest('hex').slice(0, 12);
@@ -71,35 +75,60 @@ function readResults() {
   );
 }
 
-const hasPassed = (result, key, options) =>
-  result?.verdict === 'passed' && key !== '' && result.key === key && result.options === options;
+/** Whether a recorded step has executed source that differs from that of its verdict. */
+function ranChangedSource(step, { commit }) {
+  if (!isRecorded(codeOf(step, declarations))) return false;
+  if (!isCommit(commit)) return true;
+  const runs = [...executed.values()].flatMap(({ ran }) => (ran ? [ran] : []));
+  const ran = executed.get(step)?.ran;
+  return [...list('diff', '--name-only', '--no-renames', commit), ...changed].filter(isSource).some((file) => {
+    if (!ran || changed.has(file)) return true;
+    const edit = editOf(file, textAt(commit, file), textAt('HEAD', file));
+    return edit !== undefined && concernOf(file, edit, graph, runs)(ran) !== undefined;
+  });
+}
+
+function hasPassed(step, result, options) {
+  if (result?.verdict !== 'passed' || result.options !== options || result.commit.endsWith('+')) return false;
+  return result.key !== '' && result.key === keyOf(step) && !ranChangedSource(step, result);
+}
 
 function due() {
   const [options, ...steps] = args;
   const results = readResults();
-  return steps.filter((step) => !hasPassed(results.get(step), keyOf(step), options));
+  return steps.filter((step) => !hasPassed(step, results.get(step), options));
+}
+
+function keepExecuted(step, seconds, notes) {
+  const files = existsSync(notes) ? readdirSync(notes).filter((file) => file.endsWith('.ran')) : [];
+  executed.set(step, { seconds: Number(seconds), ran: executedIn(files.map((file) => join(notes, file))) });
+  writeRecord(RECORD, executed);
 }
 
 function record() {
-  const [step, verdict, commit, seconds, options, keys, ...steps] = args;
-  const results = readResults();
+  const [step, verdict, commit, seconds, options, keys, notes, ...steps] = args;
   // Tests are read from the checkout, which may have changed since the run began.
-  const began = JSON.parse(keys)[step];
-  const key = began === keyOf(step) ? began : '';
-  const addsNothing = verdict === 'passed' && options !== '' && hasPassed(results.get(step), key, '');
-  if (!addsNothing) results.set(step, { verdict, commit, seconds, options, key });
+  if (commit.endsWith('+') || commit !== commitUnderTest()) {
+    console.log(`no verdict for ${step}: the checkout has uncommitted changes, or has changed during the run`);
+    return;
+  }
+  const results = readResults();
+  if (verdict === 'passed' && options !== '' && hasPassed(step, results.get(step), '')) return;
+  results.set(step, { verdict, commit, seconds, options, key: JSON.parse(keys)[step] });
+  if (isRecorded(codeOf(step, declarations))) keepExecuted(step, seconds, notes);
   const rows = steps.map((name) => {
     const row = results.get(name) ?? { verdict: 'not run', commit: '', seconds: '', options: '', key: '' };
     return `| ${[name, row.verdict, row.commit, row.seconds, row.options, row.key].join(' | ')} |\n`;
   });
-  writeFileSync(`${PAGE}.new`, HEAD + rows.join(''));
+  const hours = steps.reduce((sum, name) => sum + Number(results.get(name)?.seconds ?? 0), 0) / 3600;
+  writeFileSync(`${PAGE}.new`, `${HEAD}${rows.join('')}\nTogether, these took ${hours.toFixed(1)} hours.\n`);
   renameSync(`${PAGE}.new`, PAGE);
 }
 
 const varies = (step) => /\$\{?(short|seed)\b/.test(codeOf(step, declarations));
 
 if (command === 'commit') console.log(commitUnderTest());
-else if (command === 'inputs') console.log(inputsOf(codeOf(args[0], declarations)).join('\n'));
+else if (command === 'inputs') console.log(inputsOf(codeOf(args[0], declarations), graph).join('\n'));
 else if (command === 'keys') console.log(JSON.stringify(Object.fromEntries(args.map((step) => [step, keyOf(step)]))));
 else if (command === 'due') console.log(due().join(' '));
 else if (command === 'varying') console.log(args.filter(varies).join(' '));

@@ -118,6 +118,8 @@ const { metafile } = await build({
   outbase: source,
   chunkNames: 'code/[name]-[hash]',
   splitting: true,
+  sourcemap: 'external',
+  sourcesContent: false,
   format: 'esm',
   banner: {
     js: [
@@ -128,6 +130,13 @@ const { metafile } = await build({
   },
   plugins: [ownModules, besides, lazyHttp],
 });
+// The source maps are not shipped. scripts/test reads them to learn which source a test has run.
+const maps = join(root, 'dist/source-maps');
+rmSync(maps, { recursive: true, force: true });
+for (const file of Object.keys(metafile.outputs).filter((name) => name.endsWith('.map'))) {
+  cpSync(join(root, file), join(maps, relative('bundle', file)));
+  rmSync(join(root, file));
+}
 const { metafile: ofRare } = await build({
   ...options,
   entryPoints: [...rare].map((name) => ({ in: name, out: placeOfRare(name) })),

@@ -37,7 +37,7 @@ export function describeRows(title: string, suite: Suite): void {
     const verdict = verdictOf(outcome, known.get(row.id));
     if (verdict.kind === 'fail') throw verdict.error;
     if (verdict.kind === 'pass') return;
-    // test/allowed-skips.txt goes by titles.
+    // test/selection.txt goes by titles.
     if (mocha.test) mocha.test.title += ` (${verdict.why})`;
     mocha.skip();
   }

@@ -11,6 +11,14 @@ const SOURCES = new URL('../../sources.mjs', import.meta.url).href;
 /** The main module. `SKEIN_PROGRAM` names another, such as `src/cli/main.ts`. */
 export const MAIN = process.env['SKEIN_PROGRAM'] ?? RELEASED_MAIN;
 
+const RECORDER = new URL('./recorder.mjs', import.meta.url).href;
+
+/** The options that make the release note which of its functions run. `test/recording.mjs` says when. */
+function recorder(): string[] {
+  const file = process.env['SKEIN_TEST_RECORD_TO'];
+  return file ? ['--import', `${RECORDER}?${Buffer.from(file).toString('base64url')}`] : [];
+}
+
 let upToDate = false;
 
 /**
@@ -23,6 +31,6 @@ export function commandLine(main: string, ...args: readonly string[]): [program:
     upToDate = true;
   }
   const shipped = join(main, '../../../bin/node');
-  const loader = main.endsWith('.ts') ? ['--import', SOURCES] : [];
+  const loader = main.endsWith('.ts') ? ['--import', SOURCES] : main === RELEASED_MAIN ? recorder() : [];
   return [existsSync(shipped) ? shipped : process.execPath, ...loader, main, ...args];
 }

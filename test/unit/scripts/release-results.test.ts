@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 
 const STEPS = `ALL_STEPS=(one two)
 SEARCH_ONLY=()
 helper() { depends_on test/one.ts; }
-step_one() { helper; echo "$seed" >dist/seed; }
+step_one() { helper; echo "$seed" >dist/seed; ls "$release"; }
 step_two() { eval "$TWO"; }`;
 
 describe('scripts/release-check, with two steps in a repository of its own', function () {
@@ -30,9 +30,10 @@ describe('scripts/release-check, with two steps in a repository of its own', fun
 
   beforeEach(() => {
     cwd = mkdtempSync(join(tmpdir(), 'skein-release-check-'));
-    for (const folder of ['docs/internals', 'src', 'test/fixtures']) mkdirSync(join(cwd, folder), { recursive: true });
-    for (const name of ['release-check.d/results.mjs', 'release-check.d/inputs.mjs', 'release-search'])
-      cpSync(`scripts/${name}`, join(cwd, 'scripts', name));
+    for (const folder of ['src', 'test/fixtures', 'test/release']) mkdirSync(join(cwd, folder), { recursive: true });
+    for (const name of ['release-check.d/results.mjs', 'release-check.d/inputs.mjs', 'release-search', 'test.d'])
+      cpSync(`scripts/${name}`, join(cwd, 'scripts', name), { recursive: true });
+    symlinkSync(resolve('node_modules'), join(cwd, 'node_modules'));
     write('test/one.ts', "import './harness.js';");
     write('test/harness.ts', "join(ROOT, 'test/fixtures'); fetch('http://shop.test/');");
     write(
@@ -41,7 +42,7 @@ describe('scripts/release-check, with two steps in a repository of its own', fun
     );
     write('scripts/setup', '#!/bin/sh\n');
     write('scripts/release', '#!/bin/sh\nmkdir release && touch release/archive && echo >>dist/builds\n');
-    write('.gitignore', '/dist\n/release\n');
+    write('.gitignore', '/dist\n/release\n/node_modules\n');
     git('init', '-q');
     commit();
   });
@@ -50,7 +51,7 @@ describe('scripts/release-check, with two steps in a repository of its own', fun
 
   it('resumes at what failed, and keeps its verdicts until the source changes', () => {
     assert.deepEqual(check([], 'false'), ['one', 'two', 1]);
-    const page = readFileSync(join(cwd, 'docs/internals/release-check.md'), 'utf8');
+    const page = readFileSync(join(cwd, 'test/release/verdicts.md'), 'utf8');
     assert.match(page, /\| one \| passed \| (\w{10}) \| \d+ \|.*\n\| two \| FAILED \| \1 /);
     commit();
     assert.deepEqual(check([]), ['two', 0]);
@@ -93,6 +94,38 @@ describe('scripts/release-check, with two steps in a repository of its own', fun
     assert.deepEqual(check([], 'touch src/main.ts'), ['one', 'two', 0]);
     rmSync(join(cwd, 'src/main.ts'));
     assert.deepEqual(check([]), ['two', 0]);
+  });
+
+  it('gives no verdict for a checkout with uncommitted changes', () => {
+    write('notes', 'unrelated');
+    assert.deepEqual(check([]), ['one', 'two', 0]);
+    commit();
+    assert.deepEqual(check([]), ['one', 'two', 0]);
+    assert.deepEqual(check([]), [0]);
+  });
+
+  it('repeats after a change of the source only the steps that import or have executed it', () => {
+    const script = readFileSync(join(cwd, 'scripts/release-check'), 'utf8');
+    const after = (path: string, text: string) => {
+      write(path, text);
+      commit();
+      return check([], `printf 'main.js\\t9\\tstart\\n' >"$SKEIN_TEST_NOTES/a.ran"`);
+    };
+    for (const folder of ['dist/release/bundle', 'dist/source-maps']) mkdirSync(join(cwd, folder), { recursive: true });
+    write('dist/release/bundle/main.js', 'function start(){}');
+    write(
+      'dist/source-maps/main.js.map',
+      JSON.stringify({ version: 3, sources: ['../src/main.ts'], names: [], mappings: 'AAAA' }),
+    );
+    write('src/main.ts', 'export function start() {}');
+    write('src/model.ts', '');
+    write('test/harness.ts', "import '../src/model.js';");
+    const steps = script.replace('; ls "$release"', '').replace('step_two() {', 'step_two() { record_source;');
+    assert.deepEqual(after('scripts/release-check', steps), ['one', 'two', 0]);
+    assert.deepEqual(after('src/other.ts', 'export function other() {}'), [0]);
+    assert.deepEqual(after('src/model.ts', 'export const size = 1;'), ['one', 0]);
+    assert.deepEqual(after('src/main.ts', 'export function start() { fail(); }'), ['two', 0]);
+    assert.deepEqual(check(['--verify']), [0]);
   });
 
   it('searches with the steps that take a seed, and gives the gate no verdict', () => {

@@ -43,9 +43,9 @@ describe('the test reporter', function () {
     );
     try {
       const args = ['--no-config', '--reporter', join(ROOT, 'test/reporter.cjs'), file];
-      const output = await must(join(ROOT, 'node_modules/.bin/mocha'), args);
+      const output = await must(join(ROOT, 'node_modules/.bin/mocha'), args, { env: { SKEIN_TEST_NOTES: '' } });
       assert.deepEqual(
-        [...output.matchAll(/allowed-skips\.txt: (.*)/g)].map(([, title]) => title),
+        [...output.matchAll(/selection\.txt: (.*)/g)].map(([, title]) => title),
         ['a in a skipped suite', 'b c below a hook that skips', 'Kubernetes conformance api row (no kubectl)'],
       );
       assert.match(output, /^ {2}3 unexpected skips$/m);
