@@ -2,6 +2,7 @@
  * The dashboard at `/ui/`: the built files, the same for every user, and what its pages need to fail over when their
  * peer dies. All that it shows comes from the API, with the signed-in user's token.
  */
+import type { Peers } from '../api/skein/client-failover.js';
 import { readFile } from 'node:fs/promises';
 import { extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -53,6 +54,13 @@ export function dashboardPeers(membership: MembershipView): DashboardPeer[] {
     const host = address.includes(':') ? `[${address}]` : address;
     return [{ name: member.name, url: `https://${host}:${apiPort}` }];
   });
+}
+
+/** The same for other clients. Those that live come first, because only some are passed on. */
+export function clientPeers(cluster: string, membership: MembershipView): Peers {
+  const dead = new Set(membership.members().flatMap(({ name, liveness }) => (liveness === 'dead' ? name : [])));
+  const peers = dashboardPeers(membership).toSorted((a, b) => Number(dead.has(a.name)) - Number(dead.has(b.name)));
+  return { cluster, servers: peers.map(({ url }) => url) };
 }
 
 /** The page may run only what this peer serves, and connect only to peers. */

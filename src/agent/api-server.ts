@@ -2,7 +2,7 @@
 import { warningTexts } from '../api/problems/peer.js';
 import { processHarm } from '../admin/chaos.js';
 import { ClusterMetrics } from '../admin/cluster-metrics.js';
-import { dashboardPeers, Dashboard } from '../admin/dashboard.js';
+import { clientPeers, dashboardPeers, Dashboard } from '../admin/dashboard.js';
 import { removeMachine, joinEndpoints, isWorkerIn } from '../admin/join-endpoints.js';
 import { PeerForwarder } from '../admin/peer-forwarding.js';
 import { createAdminApi, type AdminDeps } from '../admin/routes.js';
@@ -25,6 +25,7 @@ export function createApiServer(peer: Peer, features: PeerFeatures, importImage:
       checkRead: (read) => checkLockRead(replica, read),
       health: [{ name: 'store', live: false, check: () => (replica.view ? undefined : 'no sequencer is reachable') }],
       metrics,
+      peers: () => clientPeers(peer.identity.clusterId, peer.mesh.membership),
       ...(tracer ? { tracer } : {}),
       metricsText: async () => figures.text() + features.metrics() + (await metrics.render()),
       nodes: api.nodes,

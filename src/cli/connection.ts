@@ -2,9 +2,10 @@
  * Which server a command talks to, and as whom: flags, then `$KUBECONFIG`, then this node's own, then `~/.kube/config`.
  */
 import { closeSync, existsSync, openSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
+import { basename, delimiter, join } from 'node:path';
 import type { Command } from 'commander';
 import { HttpClient, type HttpClientOptions } from '../client/http-client.js';
+import type { PeerFailover } from '../client/peer-failover.js';
 import type { CliContext } from './context.js';
 import { runExecPlugin } from './exec-plugin.js';
 import { CliError } from './failure.js';
@@ -16,6 +17,7 @@ import {
   type Credentials,
   type Kubeconfig,
 } from './kubeconfig.js';
+import { failoverFor } from './known-peers.js';
 import { printable } from './printers/printable.js';
 
 export const DEFAULT_DATA_DIR = '/var/lib/skein';
@@ -123,14 +125,34 @@ function announce(config: Kubeconfig, contextName: string, server: string, { std
   stderr.write(`${printable(`Cluster: ${cluster} at ${server}${suffix}`)}\n`);
 }
 
-/** Server and identity that the flags mean. */
-export function credentialsFor(flags: ConnectionFlags, context: CliContext): Credentials {
-  const config = readKubeconfig(kubeconfigFiles(flags, context));
+/** By run of a command and by context. Its connections move to another peer together. */
+const failovers = new WeakMap<CliContext, Map<string, PeerFailover | undefined>>();
+
+function sharedFailover(key: string, credentials: Credentials, context: CliContext): PeerFailover | undefined {
+  const known = failovers.get(context) ?? new Map<string, PeerFailover | undefined>();
+  failovers.set(context, known);
+  if (!known.has(key)) known.set(key, failoverFor(credentials, context));
+  return known.get(key);
+}
+
+/**
+ * Server and identity that the flags mean. The server is another peer if the named one has failed, except that
+ * `--server` and an agent's own kubeconfig mean one peer.
+ */
+export function credentialsFor(
+  flags: ConnectionFlags,
+  context: CliContext,
+): Credentials & { readonly failover?: PeerFailover } {
+  const files = kubeconfigFiles(flags, context);
+  const config = readKubeconfig(files);
   const contextName = chosenContext(config, flags.context);
   const { exec, ...found } = credentialsOf(config, contextName);
   const cluster = { ...found, server: flags.server ?? found.server };
   if (unannounced.delete(context)) announce(config, contextName, cluster.server, context);
-  return exec ? { ...cluster, ...runExecPlugin(exec, cluster, context) } : cluster;
+  const credentials = exec ? { ...cluster, ...runExecPlugin(exec, cluster, context) } : cluster;
+  if (flags.server !== undefined || files.some((file) => basename(file) === ADMIN_KUBECONFIG)) return credentials;
+  const failover = sharedFailover(`${files.join()}\n${contextName}`, credentials, context);
+  return failover ? { ...credentials, server: failover.server, failover } : credentials;
 }
 
 /** What each run of a command has warned of. It may connect several times. */
@@ -162,6 +184,7 @@ export async function connect(
     userAgent: `skein/${packageVersion()}`,
     onWarning: warnOnce(context),
     overloadRetries: 10,
+    ...(overrides.server !== undefined && { failover: undefined }),
     ...overrides,
   };
   try {

@@ -2,6 +2,7 @@
 import { ApiError } from '../api/errors.js';
 import { isUnreachable, type UnreachableError } from '../client/http-connection.js';
 import { DeployError, ReportedError } from '../compose/deploy/environment.js';
+import { ACCESS_NAMESPACE } from './access/objects.js';
 
 /** An anticipated failure; its message is shown as it is. */
 export class CliError extends Error {
@@ -46,17 +47,24 @@ export function describeFailure(error: unknown): Failure {
 }
 
 /** An answer that ended in the middle: a log or a watch that was followed. */
-const isBrokenStream = (error: unknown): boolean =>
+export const isBrokenStream = (error: unknown): boolean =>
   error instanceof Error &&
   'code' in error &&
   (error.code === 'ECONNRESET' || error.code === 'ERR_STREAM_PREMATURE_CLOSE');
+
+const NEW_KUBECONFIG = 'Get a new kubeconfig from `skein kubeconfig` on a peer, or from an administrator.';
 
 function unreachableText({ host, socketCode, message }: UnreachableError): string {
   if (socketCode === 'ECONNREFUSED') {
     return `The connection to the server ${host} was refused - did you specify the right host or port?`;
   }
   if (/CERT|SELF_SIGNED|ISSUER|SIGNATURE/.test(socketCode)) {
-    return `Unable to connect to the server: tls: failed to verify certificate: ${withoutHost(message, host)}`;
+    const text = `Unable to connect to the server: tls: failed to verify certificate: ${withoutHost(message, host)}`;
+    if (socketCode === 'CERT_HAS_EXPIRED' || socketCode === 'CERT_NOT_YET_VALID') return text;
+    if (socketCode !== 'ERR_TLS_CERT_ALTNAME_INVALID')
+      return `${text}\nAnother cluster has this address, or the cluster's keys were rotated. ${NEW_KUBECONFIG}`;
+    const name = new URL(`https://${host}`).hostname;
+    return `${text}\nAdd this address to that peer's certificate: run \`sudo skein install --tls-names ${name}\` there, with any names that it has already.`;
   }
   return `Unable to connect to the server: ${message}`;
 }
@@ -65,6 +73,11 @@ const withoutHost = (message: string, host: string) => message.replace(`${host}:
 
 function apiText(error: ApiError): string {
   if (error.reason === 'Unauthorized') return 'error: You must be logged in to the server (Unauthorized)';
+  // The API server ignores a client certificate that it does not trust.
+  if (error.reason === 'Forbidden' && error.message.includes('User "system:anonymous"'))
+    return `Error from server (Forbidden): ${error.message}\nThe cluster does not know your credentials: they have expired, or its keys were rotated. ${NEW_KUBECONFIG}`;
+  if (error.reason === 'Forbidden' && error.message.includes(`User "system:serviceaccount:${ACCESS_NAMESPACE}:`))
+    return `Error from server (Forbidden): ${error.message}\nYour grant does not allow this. An administrator can see it with \`skein access list\`, and change it with \`skein access grant --replace\`.`;
   if (error.reason === 'Invalid') return invalidText(error);
   return error.reason ? `Error from server (${error.reason}): ${error.message}` : `Error from server: ${error.message}`;
 }

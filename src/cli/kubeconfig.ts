@@ -4,6 +4,7 @@
  * its cluster, means two clusters.
  */
 import { dirname, resolve } from 'node:path';
+import { PEERS_EXTENSION, peersFrom, type Peers } from '../api/skein/client-failover.js';
 import { SHARED_NAMES } from '../api/skein/cluster-name.js';
 import { readTextFile } from '../base/text.js';
 import type { ExecPlugin } from './exec-plugin.js';
@@ -24,6 +25,8 @@ export interface Credentials {
   readonly exec?: ExecPlugin;
   readonly serverName?: string;
   readonly insecureSkipTlsVerify?: boolean;
+  /** The cluster's peers when the file was written. */
+  readonly peers?: Peers;
 }
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -170,7 +173,10 @@ export function clusterOf(config: Kubeconfig, contextName: string): Credentials 
   if (server === undefined) throw new CliError(`cluster "${clusterName}" has no server`);
   const serverName = textOf(cluster.fields['tls-server-name']);
   const ca = pemOf(cluster, 'certificate-authority');
+  const written = collect(cluster.fields['extensions'], 'extension', cluster.dir).get(PEERS_EXTENSION)?.fields;
+  const peers = peersFrom(written?.['cluster'], written?.['servers']);
   return {
+    ...(peers && { peers }),
     server,
     namespace: textOf(context.fields['namespace']) ?? 'default',
     ...(ca === undefined ? {} : { ca }),

@@ -1,8 +1,13 @@
 /** What a peer has merged of the logs of many pods, for people. */
+import { forgetOldest } from '../base/oldest-first.js';
 import type { HttpClient } from '../client/http-client.js';
 import type { CliContext } from './context.js';
+import { isBrokenStream } from './failure.js';
 
 const PATH = '/skein/v1/logs';
+const RECONNECT_MS = 1_000;
+const OVERLAP_MS = 60_000;
+const MAX_SOURCES = 10_000;
 
 type Query = Readonly<Record<string, string | number | boolean | undefined>>;
 
@@ -24,8 +29,14 @@ function parseLine(line: string): LogLine {
 }
 
 /** Yields the lines in the batches in which they arrive. */
-export async function* mergedLines(client: HttpClient, query: Query, signal?: AbortSignal): AsyncGenerator<LogLine[]> {
+export async function* mergedLines(
+  client: HttpClient,
+  query: Query,
+  signal?: AbortSignal,
+  onOpen?: () => void,
+): AsyncGenerator<LogLine[]> {
   const stream = await client.connection.stream({ path: PATH, query, accept: '*/*', ...(signal && { signal }) });
+  onOpen?.();
   const decoder = new TextDecoder();
   let rest = '';
   for await (const chunk of stream as AsyncIterable<Uint8Array>) {
@@ -42,6 +53,39 @@ export async function printPaced(text: string, { stdout }: CliContext): Promise<
   if (!stdout.write(text)) await new Promise<void>((resolve) => stdout.once('drain', resolve));
 }
 
+/** Like {@link mergedLines}, but a follower goes on at another peer and repeats no line. */
+async function* linesOfAnyPeer(client: HttpClient, query: Query, { clock }: CliContext): AsyncGenerator<LogLine[]> {
+  const newest = new Map<string, string>();
+  let last = '';
+  for (;;) {
+    const shown = new Map(newest);
+    // The machines' clocks differ, so some lines are asked for again. Those that `--tail` has left out stay out.
+    const { tailLines, ...unbounded } = query;
+    const sinceMs = tailLines === undefined ? Date.parse(last) - OVERLAP_MS : Date.parse(last);
+    const askedMs = Math.max(sinceMs, Date.parse(String(query['sinceTime'])) || 0);
+    const isNew = ({ pod, container, time }: LogLine) => time > (shown.get(`${pod}/${container}`) ?? '');
+    let isOpen = false;
+    try {
+      const asked = last === '' ? query : { ...unbounded, sinceTime: new Date(askedMs).toISOString() };
+      for await (const lines of mergedLines(client, asked, undefined, () => (isOpen = true))) {
+        const fresh = lines.filter(isNew);
+        for (const { pod, container, time, missingNode } of fresh) {
+          if (missingNode !== undefined || Number.isNaN(Date.parse(time))) continue;
+          newest.delete(`${pod}/${container}`);
+          newest.set(`${pod}/${container}`, time);
+          if (time > last) last = time;
+        }
+        forgetOldest(newest, MAX_SOURCES);
+        yield fresh;
+      }
+      return;
+    } catch (error) {
+      if (!isOpen || !query['follow'] || !client.connection.canFailOver || !isBrokenStream(error)) throw error;
+    }
+    await clock.sleep(RECONNECT_MS);
+  }
+}
+
 /** Tells of nodes whose logs are missing, and that there is nothing. */
 export async function printMerged(
   client: HttpClient,
@@ -50,7 +94,7 @@ export async function printMerged(
   context: CliContext,
 ): Promise<void> {
   let isEmpty = true;
-  for await (const lines of mergedLines(client, query)) {
+  for await (const lines of linesOfAnyPeer(client, query, context)) {
     isEmpty &&= lines.length === 0;
     for (const line of lines) if (line.missingNode !== undefined) context.stderr.write(missingText(line));
     const shown = lines

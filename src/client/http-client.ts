@@ -121,8 +121,10 @@ export class HttpClient implements Client {
     while (!options.signal.aborted) {
       const began = clock.monotonicMs();
       let seen = 0;
+      let mayContinue = false;
+      const onOpen = () => (mayContinue = this.connection.canFailOver);
       try {
-        for await (const event of this.watchOnce<T>(resource, options, revision)) {
+        for await (const event of this.watchOnce<T>(resource, options, revision, onOpen)) {
           seen += 1;
           if (event.type === 'BOOKMARK') resumable = true;
           const at = event.type === 'BOOKMARK' ? event.resourceVersion : event.object.metadata.resourceVersion;
@@ -131,7 +133,7 @@ export class HttpClient implements Client {
         }
       } catch (error) {
         if (options.signal.aborted) return;
-        if (!isUnreachable(error) || !resumable || seen === 0) throw error;
+        if (!isUnreachable(error) || !resumable || (seen === 0 && !mayContinue)) throw error;
       }
       if (options.signal.aborted) return;
       if (!resumable) throw new ApiError(410, 'Expired', 'the watch ended before its first bookmark');
@@ -144,6 +146,7 @@ export class HttpClient implements Client {
     resource: ResourceRef<T>,
     options: WatchOptions,
     resourceVersion: string | undefined,
+    onOpen: () => void,
   ): AsyncGenerator<WatchEvent<Stored<T>>> {
     const { namespace, labelSelector, fieldSelector, signal } = options;
     const idle = new AbortController();
@@ -164,6 +167,7 @@ export class HttpClient implements Client {
         signal: idle.signal,
       });
       try {
+        onOpen();
         listen();
         for await (const line of jsonLines(stream, this.maxLineBytes)) {
           listen();

@@ -1,11 +1,18 @@
 /**
  * One API server over HTTP(S): keep-alive connections, TLS with the cluster's CA, deadlines and bounds on everything
  * that is read. Failures of the server are `ApiError`s made from its `Status`; a server that cannot be reached is an
- * `UnreachableError`. Safe for concurrent use. Writes are never
- * retried here: they may have been done.
+ * `UnreachableError`. Safe for concurrent use. A write that may have been done is sent again only with a `failover`,
+ * and under a key that keeps it from being done twice.
  */
-import { request as httpRequest, Agent as HttpAgent, type IncomingMessage, type RequestOptions } from 'node:http';
+import {
+  request as httpRequest,
+  Agent as HttpAgent,
+  type ClientRequest,
+  type IncomingMessage,
+  type RequestOptions,
+} from 'node:http';
 import { request as httpsRequest, Agent as HttpsAgent } from 'node:https';
+import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { SecureContext } from 'node:tls';
@@ -13,7 +20,9 @@ import { parseJson } from '../base/json.js';
 import { abortReason, type Clock } from '../base/clock.js';
 import { deferred, type Deferred } from '../base/deferred.js';
 import { ApiError, timeout, type Status, type StatusReason } from '../api/errors.js';
+import { IDEMPOTENCY_KEY, parsePeers, PEERS_HEADER, REPEATED_HEADER } from '../api/skein/client-failover.js';
 import { trusting } from '../base/ca-bundle.js';
+import type { PeerFailover } from './peer-failover.js';
 
 export interface HttpConnectionOptions {
   /** `https://host:port`, with a path prefix if need be. */
@@ -46,6 +55,8 @@ export interface HttpConnectionOptions {
   readonly maxRequests?: number;
   /** How often a request is sent again that flow control has refused; never by default. */
   readonly overloadRetries?: number;
+  /** Chooses the server instead of {@link server}, and another when that fails. */
+  readonly failover?: PeerFailover | undefined;
   readonly userAgent?: string;
   /** Gets the text of every `Warning:` header. */
   readonly onWarning?: (text: string) => void;
@@ -106,6 +117,11 @@ const MAX_ERROR_BYTES = 1024 * 1024;
 /** What flow control asks for. */
 const RETRY_AFTER_MS = 1_000;
 
+/** A request is given to at most this many peers. */
+const MAX_TRIES = 4;
+
+const isStreamed = ({ body }: HttpCall) => typeof body === 'object' && !(body instanceof Uint8Array);
+
 const REASONS: Readonly<Record<number, StatusReason>> = {
   400: 'BadRequest',
   401: 'Unauthorized',
@@ -125,11 +141,13 @@ const REASONS: Readonly<Record<number, StatusReason>> = {
 };
 
 export class HttpConnection {
-  private readonly url: URL;
+  private readonly named: URL;
   private readonly agent: HttpAgent;
   private readonly limits: typeof DEFAULTS;
   /** Failures of connections that had been idle. */
   private readonly stale = new WeakSet<UnreachableError>();
+  /** Failures that came before any byte of the request was sent. */
+  private readonly unsent = new WeakSet<UnreachableError>();
   private closings = 0;
   private running = 0;
   /** Requests wait here and not in the HTTP agent's own queue, whose requests would reconnect after {@link close}. */
@@ -140,7 +158,7 @@ export class HttpConnection {
     private readonly deps: { readonly clock: Clock },
     private readonly options: HttpConnectionOptions,
   ) {
-    this.url = new URL(options.server);
+    this.named = new URL(options.server);
     if (this.url.protocol !== 'https:' && this.url.protocol !== 'http:') {
       throw new TypeError(`${options.server} is not an http(s) URL`);
     }
@@ -153,6 +171,16 @@ export class HttpConnection {
     const pool = { keepAlive: true, keepAliveMsecs: 30_000, maxSockets: this.limits.maxSockets };
     this.agent =
       this.url.protocol === 'http:' ? new HttpAgent(pool) : new HttpsAgent({ ...pool, ...tlsOptions(options) });
+  }
+
+  private get url(): URL {
+    const { failover } = this.options;
+    return failover ? new URL(failover.server) : this.named;
+  }
+
+  /** Whether another peer may continue what this one breaks off. */
+  get canFailOver(): boolean {
+    return this.options.failover?.hasOthers ?? false;
   }
 
   /** `host:port` as messages show it. */
@@ -170,11 +198,13 @@ export class HttpConnection {
       await turn.promise;
     }
     try {
-      return await this.within(ms, call.signal, async (signal) => {
-        const response = await this.send(call, signal);
-        const body = await this.read(response, this.limits.maxResponseBytes, signal);
-        return { status: response.statusCode ?? 0, contentType: response.headers['content-type'] ?? '', body };
-      });
+      return await this.within(ms, call.signal, (signal) =>
+        this.atAnyPeer(call, async (sent) => {
+          const response = await this.send(sent, signal);
+          const body = await this.read(response, this.limits.maxResponseBytes, signal);
+          return { status: response.statusCode ?? 0, contentType: response.headers['content-type'] ?? '', body };
+        }),
+      );
     } finally {
       const next = this.waiting.shift();
       if (next) next.resolve();
@@ -203,7 +233,7 @@ export class HttpConnection {
     call.signal?.addEventListener('abort', onAbort, { once: true });
     const stopTimer = this.deadline(call.timeoutMs ?? this.limits.requestTimeoutMs, whole);
     try {
-      const response = await this.send(call, whole.signal);
+      const response = await this.atAnyPeer(call, (sent) => this.send(sent, whole.signal));
       response.once('close', () => call.signal?.removeEventListener('abort', onAbort));
       return response;
     } catch (error) {
@@ -247,6 +277,29 @@ export class HttpConnection {
     }
   }
 
+  private async atAnyPeer<T>(call: HttpCall, run: (call: HttpCall) => Promise<T>): Promise<T> {
+    const { failover } = this.options;
+    if (!failover) return run(call);
+    const { closings } = this;
+    const isRead = (call.method ?? 'GET') === 'GET' && call.body === undefined;
+    const headers: Record<string, string> = { ...call.headers, [PEERS_HEADER]: '?' };
+    if (!isRead) headers[IDEMPOTENCY_KEY] = failover.newKey();
+    // A stream can be sent only once, so its server is checked first.
+    if (isStreamed(call)) await failover.recoverFrom(failover.server);
+    for (let tries = 1; ; tries++) {
+      const { server } = failover;
+      try {
+        return await run({ ...call, headers });
+      } catch (error) {
+        if (!isUnreachable(error) || closings !== this.closings || isStreamed(call) || tries === MAX_TRIES) throw error;
+        const mayBeDone = !isRead && !this.unsent.has(error);
+        if (!(await failover.recoverFrom(server))) throw error;
+        if (mayBeDone && ![server, failover.server].every((one) => failover.honorsKeys(one))) throw error;
+        if (mayBeDone) headers[REPEATED_HEADER] = 'true';
+      }
+    }
+  }
+
   private requestOptions(call: HttpCall): RequestOptions {
     const { token, userAgent } = this.options;
     const headers: Record<string, string | number> = {
@@ -278,15 +331,15 @@ export class HttpConnection {
     const body = await this.read(response, MAX_ERROR_BYTES, signal, true);
     // Another 429, such as that of a disruption budget, is a Status and the caller's to handle.
     const isOverloaded = response.statusCode === 429 && response.headers['content-type']?.startsWith('text/plain');
-    const isRepeatable = typeof call.body !== 'object' || call.body instanceof Uint8Array;
-    if (!isOverloaded || !isRepeatable || retries >= (this.options.overloadRetries ?? 0)) {
+    if (!isOverloaded || isStreamed(call) || retries >= (this.options.overloadRetries ?? 0)) {
       throw errorOf(response.statusCode ?? 500, body, call);
     }
     await this.deps.clock.sleep(RETRY_AFTER_MS, signal);
     return this.send(call, signal, retries + 1);
   }
 
-  private async exchange(call: HttpCall, signal: AbortSignal): Promise<IncomingMessage> {
+  /** Resolves with the response of this server, whatever its status. */
+  async exchange(call: HttpCall, signal: AbortSignal): Promise<IncomingMessage> {
     const { closings } = this;
     try {
       return await this.attempt(call, signal);
@@ -306,9 +359,13 @@ export class HttpConnection {
       signal.addEventListener('abort', onAbort, { once: true });
       request.once('close', () => signal.removeEventListener('abort', onAbort));
       if (signal.aborted) onAbort();
+      this.watchPeer(request);
       let stopConnecting: () => void = () => undefined;
+      let isConnected = false;
       request.once('socket', (socket) => {
-        if (!socket.connecting) return;
+        isConnected = !socket.connecting;
+        if (isConnected) return;
+        socket.once(this.url.protocol === 'https:' ? 'secureConnect' : 'connect', () => (isConnected = true));
         const { connectTimeoutMs } = this.limits;
         stopConnecting = this.deps.clock.timer(connectTimeoutMs, () => {
           request.destroy(
@@ -329,6 +386,7 @@ export class HttpConnection {
         if (answered) return;
         const unreachable = this.unreachable(error);
         if (request.reusedSocket) this.stale.add(unreachable);
+        if (!isConnected) this.unsent.add(unreachable);
         reject(signal.aborted ? abortReason(signal) : unreachable);
       });
       const { body } = call;
@@ -340,6 +398,18 @@ export class HttpConnection {
         });
       }
     });
+  }
+
+  private watchPeer(request: ClientRequest): void {
+    const { failover } = this.options;
+    if (!failover) return;
+    const { server } = failover;
+    const silent = Object.assign(new Error('the peer does not answer'), { code: 'ECONNRESET' });
+    // A socket counts a write before it has connected, or has sent it.
+    const bytesOf = (socket: Socket) => socket.bytesRead + socket.bytesWritten - socket.writableLength;
+    const bytes = () => (request.socket?.connecting === false ? bytesOf(request.socket) : 0);
+    request.once('close', failover.watch(server, { bytes, breakOff: () => request.destroy(silent) }));
+    request.once('response', ({ headers }) => failover.heard(server, parsePeers(headers[PEERS_HEADER])));
   }
 
   private async read(response: IncomingMessage, limit: number, signal: AbortSignal, truncate = false): Promise<Buffer> {

@@ -12,6 +12,7 @@ import type { CliContext } from '../context.js';
 import { parseDuration } from '../duration.js';
 import { CliError, UsageError } from '../failure.js';
 import { printMerged } from '../merged-logs.js';
+import { followPodLog } from '../pod-log-follower.js';
 import { printable } from '../printers/printable.js';
 import { ServedResources } from '../resources.js';
 import { parseTargets, resolveTargets } from '../targets.js';
@@ -98,11 +99,13 @@ async function logs(target: string, argument: string | undefined, flags: Flags, 
   const namespace = flags.namespace ?? connected.namespace;
   const pod = await podOf(client, namespace, target, context);
   const container = argument ?? flags.container ?? defaultContainer(pod, context);
-  const stream = await client.connection.stream({
+  const call = {
     path: pathOf(PODS, namespace, pod.metadata.name, 'log'),
     query: { ...query, container },
     accept: '*/*',
-  });
+  };
+  if (flags.follow && client.connection.canFailOver) return followPodLog(client.connection, call, context);
+  const stream = await client.connection.stream(call);
   await pipeline(stream, async (source: AsyncIterable<Buffer>) => {
     // Bytes as they come: a character may be parted between two chunks.
     const decoder = new TextDecoder();

@@ -14,7 +14,7 @@ import { within, type Span, type Tracer } from '../../../base/tracing.js';
 import { ApiError, badRequest, methodNotAllowed, notFoundPath } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
 import type { KindRegistry } from '../../../api/schema/registry.js';
-import type { UserInfo } from '../../../security/authn/user.js';
+import { ANONYMOUS_USER, type UserInfo } from '../../../security/authn/user.js';
 import type { ServiceAccounts } from '../../../security/serviceaccounts/service-accounts.js';
 import type { ObjectStore } from '../../../store/object-store.js';
 import { addAuditAnnotations } from '../audit/annotations.js';
@@ -42,6 +42,8 @@ import { checkTimeout, isNodeBound, parseResourcePath, scopeFits, verbOf, type R
 import { RequestMetrics, type RequestMeasurement } from './request-metrics.js';
 import { requestSpan } from './request-span.js';
 import { ResourceHandler } from './resource-handler.js';
+import { PEERS_HEADER, peersText, type Peers } from '../../../api/skein/client-failover.js';
+import { keyedIdOf, refuseUnsafeRepeat } from './repeated-writes.js';
 import { handleReview, isReview } from './reviews.js';
 import { sendError, sendText, warningHeaders } from './response.js';
 import { routesAt, runRoute, type Route } from './routes.js';
@@ -76,6 +78,8 @@ export interface ApiServerDeps extends GatekeeperDeps, IntakeDeps {
   readonly aggregation?: Aggregation;
   /** Answers `metrics.k8s.io`; without it its kinds are unknown. */
   readonly resourceMetrics?: ResourceMetrics;
+  /** For clients that fail over. */
+  readonly peers?: () => Peers;
   /** Starts the thread that holds TLS connections. */
   readonly spawnFront?: SpawnFront;
 }
@@ -221,6 +225,7 @@ export class ApiServer implements Service {
     try {
       checkTimeout(url);
       const routed = await this.gatekeeper.route(request, response, url, path);
+      this.tellPeers(request, response, routed.user);
       span = requestSpan(this.deps, { request, url, ...routed });
       const { body, release } = await within(span, () => this.intake.admit(request, response, routed, measured));
       try {
@@ -240,6 +245,12 @@ export class ApiServer implements Service {
       span?.end(code < 500 ? undefined : errorText(error));
       throw error;
     }
+  }
+
+  private tellPeers({ headers }: ApiRequest, response: ApiResponse, { name }: UserInfo): void {
+    const { peers } = this.deps;
+    if (headers[PEERS_HEADER] !== undefined && peers && name !== ANONYMOUS_USER)
+      response.setHeader(PEERS_HEADER, peersText(peers()));
   }
 
   /** `routes` are those at the request's path that are open to everybody. */
@@ -269,6 +280,7 @@ export class ApiServer implements Service {
     body: Buffer | undefined,
   ): Promise<void> {
     const { aggregation, extension, authorizer, clock } = this.deps;
+    refuseUnsafeRepeat(request, route || aggregation?.serves(url.pathname) ? undefined : target);
     if (route) {
       const asked = { pathname: url.pathname, method: request.method ?? 'GET' };
       const attributesFor = (other: Target | string) =>
@@ -314,7 +326,7 @@ export class ApiServer implements Service {
       path,
       verb,
       info,
-      id: uuid(this.deps.random),
+      id: keyedIdOf(request, user.name, target, body ?? NO_BODY) ?? uuid(this.deps.random),
       attributes,
     };
     const { serviceAccounts, resourceMetrics } = this.deps;

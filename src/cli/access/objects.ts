@@ -1,0 +1,52 @@
+/**
+ * The objects of a grant: a ServiceAccount, and bindings that name it. Its tokens are valid only while it exists, and a
+ * later account of the same name does not bring them back. Pure.
+ */
+import type { KubeObject } from '../../api/object.js';
+import type { ResourceRef } from '../../api/resource.js';
+import type { ServiceAccount } from '../../api/types/core-v1.js';
+import type { RoleBinding } from '../../api/types/rbac-v1.js';
+
+/** No grant reaches this namespace, because its holder could make tokens for the others. */
+export const ACCESS_NAMESPACE = 'skein-access';
+/** On each binding of a grant, with its name. */
+export const GRANT_LABEL = 'access.skein.dev/grant';
+export const EXPIRES = 'access.skein.dev/expires';
+
+const RBAC = 'rbac.authorization.k8s.io';
+const bindingRef = (kind: string, namespaced: boolean): ResourceRef<RoleBinding> => ({
+  group: RBAC,
+  version: 'v1',
+  resource: `${kind.toLowerCase()}s`,
+  kind,
+  namespaced,
+});
+export const ROLE_BINDINGS = bindingRef('RoleBinding', true);
+export const CLUSTER_ROLE_BINDINGS = bindingRef('ClusterRoleBinding', false);
+
+export const ROLES = { view: 'view', deploy: 'edit' } as const;
+
+export interface Grant {
+  readonly name: string;
+  readonly right: keyof typeof ROLES;
+  /** The namespaces of the projects; empty for all. */
+  readonly namespaces: readonly string[];
+}
+
+export const accountOf = (name: string, expires: string): ServiceAccount => ({
+  metadata: { namespace: ACCESS_NAMESPACE, name, annotations: { [EXPIRES]: expires } },
+  automountServiceAccountToken: false,
+});
+
+export function bindingsOf({ name, right, namespaces }: Grant): RoleBinding[] {
+  const metadata = { name: `skein:access:${name}`, labels: { [GRANT_LABEL]: name } };
+  const binding = {
+    roleRef: { apiGroup: RBAC, kind: 'ClusterRole', name: ROLES[right] },
+    subjects: [{ kind: 'ServiceAccount', namespace: ACCESS_NAMESPACE, name }],
+  };
+  if (namespaces.length === 0) return [{ metadata, ...binding }];
+  return namespaces.map((namespace) => ({ metadata: { ...metadata, namespace }, ...binding }));
+}
+
+export const resourceOf = ({ metadata }: KubeObject): ResourceRef<RoleBinding> =>
+  metadata.namespace ? ROLE_BINDINGS : CLUSTER_ROLE_BINDINGS;
