@@ -120,6 +120,11 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
       load: () => import('./commands/kubeconfig.js'),
     },
     { name: 'context', summary: 'List clusters and switch between them', load: () => import('./commands/context.js') },
+    {
+      name: 'access',
+      summary: 'Give colleagues and CI access to projects',
+      load: () => import('./commands/access.js'),
+    },
     { name: 'login', summary: 'Sign in with an OIDC identity provider', load: () => import('./commands/login.js') },
   ],
   'Back up and restore:': [

@@ -1,6 +1,6 @@
 /** What is around every view: where to go, which namespace, which peer, who. */
 import type { ComponentChildren, JSX } from 'preact';
-import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { useApp, useObjects } from './app.js';
 import { NAMESPACES } from './kinds.js';
 import { homeOf } from './model/token.js';
@@ -91,13 +91,15 @@ const Badge = ({ count, bad }: { readonly count: number; readonly bad: boolean }
 );
 
 function Namespaces(): JSX.Element {
-  const { namespace, api } = useApp();
+  const { namespace, api, router } = useApp();
+  // `skein ui` names the namespace of its context.
+  const [linked] = useState(router.place.peek().query.get('namespace'));
   const found = useObjects(NAMESPACES);
   const names = found.all.value.map(({ metadata }) => metadata.name).toSorted();
   // A user who may not list namespaces has to know the name; a ServiceAccount mostly sees its own.
   const forbidden = found.failure.value?.code === 403 && names.length === 0;
   useEffect(() => {
-    if (forbidden && namespace.value === '') namespace.value = homeOf(api.token.value) ?? '';
+    if (forbidden && namespace.value === '') namespace.value = linked ?? homeOf(api.token.value) ?? '';
   }, [forbidden]);
   if (forbidden)
     return (

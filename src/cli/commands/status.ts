@@ -8,7 +8,7 @@ import type { CliContext } from '../context.js';
 import { shortDuration } from '../duration.js';
 import { rangeText, type VersionRange } from '../../base/version-range.js';
 import type { BackupHealth } from '../../api/backups/summary.js';
-import { ApiError } from '../../api/errors.js';
+import { ApiError, isForbidden } from '../../api/errors.js';
 import { PROTECTIONS, type Protection } from '../../api/federation/protection.js';
 import { NETWORK_PATH, type NetworkReport } from '../../api/skein/network-report.js';
 import { scheduleTable } from '../printers/backups.js';
@@ -94,8 +94,16 @@ export function configure(command: Command, context: CliContext): void {
     )
     .addOption(new Option('-o, --output <format>', 'Output format').choices(['json']))
     .action(async (flags: Flags) => {
-      const { client } = await connect(flags, context);
-      const own = await client.connection.json<ClusterStatus>({ path: '/skein/v1/status' });
+      const { client, namespace } = await connect(flags, context);
+      const own = await client.connection
+        .json<ClusterStatus>({ path: '/skein/v1/status' })
+        .catch(async (error: unknown) => {
+          const problems = isForbidden(error) && flags.output !== 'json' && (await readProblems(client, namespace));
+          if (!problems) throw error;
+          context.stderr.write('You may not see the machines of this cluster.\n');
+          context.stdout.write(problemsText(problems) || `The namespace ${namespace} has no problems.\n`);
+        });
+      if (!own) return;
       // An older release has no such report, and a user may be allowed the status alone.
       const optional = (error: unknown) => {
         if (!(error instanceof ApiError)) throw error;

@@ -28,7 +28,7 @@ export function configure(command: Command, context: CliContext): void {
 
 async function addressOf(flags: Flags, context: CliContext): Promise<string> {
   const { client } = await connect(flags, context);
-  const { token: own, server } = credentialsFor(flags, context);
+  const { token: own, server, namespace } = credentialsFor(flags, context);
   const { connection } = client;
   // Unless a server was specified, use the address at which others reach the peer: on the peer's own machine the
   // kubeconfig names the loopback address.
@@ -36,5 +36,7 @@ async function addressOf(flags: Flags, context: CliContext): Promise<string> {
   const announced = peers.find(({ name }) => name === self)?.url;
   const base = flags.server ?? announced ?? server;
   const token = own ?? (await connection.json<{ token: string }>({ method: 'POST', path: '/skein/v1/sessions' })).token;
-  return `${base.replace(/(?<!\/)\/+$/, '')}/ui/#token=${encodeURIComponent(token)}`;
+  // The page opens it for a user who may not list the namespaces.
+  const place = namespace === 'default' ? '' : `&/?namespace=${encodeURIComponent(namespace)}`;
+  return `${base.replace(/(?<!\/)\/+$/, '')}/ui/#token=${encodeURIComponent(token)}${place}`;
 }

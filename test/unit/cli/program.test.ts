@@ -73,6 +73,7 @@ Manage the cluster:
   rotate          Replace the cluster's keys
   kubeconfig      Print the kubeconfig of the administrator
   context         List clusters and switch between them
+  access          Give colleagues and CI access to projects
   login           Sign in with an OIDC identity provider
 
 Back up and restore:
