@@ -1,17 +1,20 @@
 /**
  * PostgreSQL with checksums, its data and its WAL on two replicated claims that are 80 % full, under updates, power
  * cuts, rot and reboots. It runs for DATABASE_MINUTES (60), and until each of DATABASE_FAULTS (all) has happened once.
+ * On cheap machines (SKEIN_E2E_CHEAP=1) the updates fit their link, and a pod first stores a large file beside it.
  */
 import assert from 'node:assert/strict';
 import { loadavg } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TRASH_PATH } from '../../src/api/storage/trash.js';
+import { upload } from '../chaos/cheap/upload.js';
 import { Database } from '../chaos/database.js';
 import { Machines } from '../chaos/patroni/machines.js';
 import { postgres } from '../chaos/postgres.js';
 import { CLAIM_MIB, CLAIMS, manifest, WAL_MIB } from '../database/two-claims.js';
 import type { Json } from '../e2e/harness/api.js';
+import { IS_CHEAP } from '../e2e/harness/cheap.js';
 import { must, run } from '../e2e/harness/command.js';
 import { waiter } from '../support/eventually.js';
 import { rot } from '../support/rot.js';
@@ -20,11 +23,11 @@ const MINUTES = Number(process.env['DATABASE_MINUTES'] ?? 60);
 /** The length of a benchmark, and of the updates between two faults. */
 const SECONDS = Math.min(60, Math.max(5, Math.round(2 * MINUTES)));
 /** Transactions per second between the benchmarks. */
-const RATE = 30;
+const RATE = IS_CHEAP ? 5 : 30;
 /** Dirties many pages for little CPU time, so that an hour overwrites the claims many times. */
 const CHURN = `update pgbench_accounts set filler = filler
-  where aid = any (array(select (random() * 1200000)::int from generate_series(1, 400)))`;
-const LIMIT_MS = 240_000;
+  where aid = any (array(select (random() * 1200000)::int from generate_series(1, ${IS_CHEAP ? 50 : 400})))`;
+const LIMIT_MS = IS_CHEAP ? 1_200_000 : 240_000;
 const HOSTS = [1, 2, 3];
 const NAMESPACE = '/api/v1/namespaces/default';
 const MARKER = 'a row that nobody updates';
@@ -37,7 +40,7 @@ const FOLD_HISTORY = `with gone as (delete from pgbench_history returning delta)
 const until = waiter(LIMIT_MS, { pollMs: 1_000 });
 
 describe('PostgreSQL on two claims that are 80 % full', function () {
-  this.timeout((MINUTES + 30) * 60_000);
+  this.timeout((MINUTES + (IS_CHEAP ? 180 : 30)) * 60_000);
   const machines = new Machines();
   const { cluster } = machines;
   const database = new Database(cluster, { ...postgres, manifest: () => Promise.resolve(manifest) });
@@ -183,6 +186,15 @@ describe('PostgreSQL on two claims that are 80 % full', function () {
     await check();
   }
 
+  async function uploadBeside(): Promise<void> {
+    const started = 'select pg_postmaster_start_time()';
+    const before = await sql(started);
+    assert.ok(await upload(cluster, 1, `h${await writer()}`, LIMIT_MS), 'the uploaded file is whole');
+    assert.equal(await sql(started), before, 'the database has run throughout the upload');
+    await database.judge(0, false, 0);
+    say('a pod has stored its file beside the database');
+  }
+
   /** Each run of pgbench goes through the next host. */
   async function update(signal: AbortSignal): Promise<void> {
     const { nodePort } = (await get(`${NAMESPACE}/services/db`)).spec.ports[0];
@@ -221,6 +233,7 @@ describe('PostgreSQL on two claims that are 80 % full', function () {
     const ending = new AbortController();
     const clients = Promise.all([database.run(ending.signal), update(ending.signal)]);
     try {
+      if (IS_CHEAP) await uploadBeside();
       for (let turn = 0; turn < names.length || performance.now() < endMs; turn++)
         await suffer(names[turn % names.length] ?? '');
     } finally {

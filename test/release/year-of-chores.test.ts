@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { parse, stringify } from 'yaml';
 import { Api, type Json } from '../e2e/harness/api.js';
 import { sftpServer, type BackupServer } from '../e2e/harness/backup-servers.js';
+import { IS_CHEAP } from '../e2e/harness/cheap.js';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { must } from '../e2e/harness/command.js';
 import { ROOT } from '../e2e/harness/lab.js';
@@ -17,7 +18,7 @@ import { commandLine, MAIN } from '../e2e/harness/program.js';
 import { eachGoesOn } from '../e2e/harness/steps.js';
 import { waiter } from '../support/eventually.js';
 
-const PATIENCE_MS = 240_000;
+const PATIENCE_MS = IS_CHEAP ? 720_000 : 240_000;
 const until = waiter(PATIENCE_MS, { pollMs: 500, mostPollMs: 2_000 });
 const SECTIONS = ['compose-database', 'compose-machines'].flatMap((page) =>
   readFileSync(join(ROOT, `docs/apps/${page}.md`), 'utf8').split('\n## '),

@@ -6,6 +6,7 @@ import { memoryMibOf, slowDisk } from '../../e2e/harness/cheap.js';
 import { Cluster } from '../../e2e/harness/cluster.js';
 import { eventually } from '../../support/eventually.js';
 import { Commits } from './commits.js';
+import { upload } from './upload.js';
 import { postgres } from '../postgres.js';
 
 export const STAGES = {
@@ -31,7 +32,6 @@ const NAMESPACE = '/api/v1/namespaces/default';
 const MAX_LOSS_MS = 60_000;
 /** No commit may wait longer for another pod's upload. */
 const MAX_PAUSE_MS = 20_000;
-const UPLOAD_MB = 900;
 /** About 100 MB with its WAL, and so 80 s on the link. */
 const IMPORT_ROWS = 400_000;
 const HARM = ['VolumeFenced', 'VolumePoolFailed', 'VolumeFailedOver', 'VolumePodsMoved', 'Evicted', 'Killing'];
@@ -98,11 +98,7 @@ export class CheapRun {
     const before = await this.pod();
     const harmBefore = await this.harm();
     const sinceMs = performance.now();
-    await (await this.cluster.api(this.at)).applyYaml(uploadOn(before.spec.nodeName));
-    const phase = await this.until('the upload ends', async () => {
-      const { status } = await this.get(`${NAMESPACE}/pods/upload`);
-      return ['Succeeded', 'Failed'].includes(status.phase) && status.phase;
-    });
+    const isWhole = await upload(this.cluster, this.at, before.spec.nodeName, this.limitMs);
     const pauseMs = await this.commits.longestPauseSince(sinceMs, this.limitMs);
     const after = await this.pod();
     const restartsOf = ({ metadata, status }: Json) => `${metadata.uid} ${status.containerStatuses[0].restartCount}`;
@@ -110,12 +106,11 @@ export class CheapRun {
     this.say(
       `upload: it took ${seconds(performance.now() - sinceMs)}, and the longest pause of commits was ${seconds(pauseMs)}`,
     );
-    this.check(phase === 'Succeeded', 'the uploaded file is not whole');
+    this.check(isWhole, 'the uploaded file is not whole');
     this.check(restartsOf(before) === restartsOf(after), 'the database was restarted by the upload');
     this.check(harm.length === 0, `without a fault: ${harm.join('; ')}`);
     this.check(pauseMs < MAX_PAUSE_MS * this.options.patience, `the upload held the commits for ${seconds(pauseMs)}`);
     this.check((await this.commits.lostMs()) === undefined, 'commits are missing after the upload');
-    await this.cluster.kubectlMust(this.at, ['delete', '--wait=false', 'pod/upload', 'pvc/upload']);
   }
 
   private async import(): Promise<void> {
@@ -224,31 +219,3 @@ export class CheapRun {
 }
 
 const seconds = (ms: number) => `${(ms / 1000).toFixed(1)} s`;
-
-function uploadOn(node: string): string {
-  const metadata = { name: 'upload' };
-  const script = `dd if=/dev/zero of=/data/file bs=1000000 count=${UPLOAD_MB} conv=fsync && [ $(stat -c %s /data/file) = ${UPLOAD_MB}000000 ]`;
-  const claim = {
-    apiVersion: 'v1',
-    kind: 'PersistentVolumeClaim',
-    metadata,
-    spec: {
-      storageClassName: 'skein-local',
-      accessModes: ['ReadWriteOnce'],
-      resources: { requests: { storage: '1Gi' } },
-    },
-  };
-  const container = {
-    name: 'upload',
-    image: 'busybox:skein',
-    command: ['sh', '-c', script],
-    volumeMounts: [{ name: 'data', mountPath: '/data' }],
-  };
-  const spec = {
-    nodeSelector: { 'kubernetes.io/hostname': node },
-    restartPolicy: 'Never',
-    containers: [container],
-    volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'upload' } }],
-  };
-  return [claim, { apiVersion: 'v1', kind: 'Pod', metadata, spec }].map((one) => JSON.stringify(one)).join('\n---\n');
-}
