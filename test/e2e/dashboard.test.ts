@@ -86,7 +86,9 @@ describe('the dashboard', function () {
       this.skip();
     });
   }
-  const cluster = useCluster(program === undefined ? 0 : 3);
+  const cluster = useCluster(program === undefined ? 0 : 3, {
+    problems: [/^Deployment default\/broken cannot be started/],
+  });
   const project = useProject(cluster);
   eachGoesOn();
   let browser: Browser;

@@ -11,7 +11,13 @@ const PATIENCE_MS = 90_000;
 
 describe("the cluster's registry", function () {
   this.timeout(2 * PATIENCE_MS);
-  const cluster = useCluster(3);
+  const cluster = useCluster(3, {
+    problems: [
+      /^Node h1 does not answer/,
+      /^Cluster has an agent that is stopped/,
+      /^Pod other\/(cached|named) cannot pull/,
+    ],
+  });
   const kubectl = (...args: string[]) => cluster.kubectlMust(2, args);
   const until = waiter(PATIENCE_MS, { mostPollMs: 500 });
   const blobsOn = (host: number) =>
