@@ -64,7 +64,7 @@ function unreachableText({ host, socketCode, message }: UnreachableError): strin
     if (socketCode !== 'ERR_TLS_CERT_ALTNAME_INVALID')
       return `${text}\nAnother cluster has this address, or the cluster's keys were rotated. ${NEW_KUBECONFIG}`;
     const name = new URL(`https://${host}`).hostname;
-    return `${text}\nAdd this address to that peer's certificate: run \`sudo skein install --tls-names ${name}\` there, with any names that it has already.`;
+    return `${text}\nAdd this address to that peer's certificate: run \`sudo skein install --add-tls-name ${name}\` there.`;
   }
   return `Unable to connect to the server: ${message}`;
 }

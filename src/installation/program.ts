@@ -25,7 +25,7 @@ export async function buildOf(root: string): Promise<string> {
   return `${(JSON.parse(about) as { version: string }).version}-${id.trim()}`;
 }
 
-const PARTS = ['bundle', 'config', 'packaging', 'package.json', 'LICENSE', 'NOTICE'];
+export const PARTS = ['bundle', 'config', 'packaging', 'package.json', 'LICENSE', 'NOTICE'];
 
 /**
  * Copies a program into its place; returns its folder. One without a Node.js of its own uses that of `fallbackNode`.

@@ -64,7 +64,7 @@ interface Setting {
   readonly isBoolean: boolean;
 }
 
-const kebab = (key: string) => key.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+export const kebab = (key: string) => key.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 
 function settingOf(key: string, type: SchemaType): Setting {
   let inner = type;

@@ -1,7 +1,7 @@
 /** `skein install`: makes the agent a service that starts with the machine. */
 import { existsSync } from 'node:fs';
 import { readlink } from 'node:fs/promises';
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { parseDocument } from 'yaml';
 import type { AgentConfig } from '../../agent/config.js';
 import { loadConfig } from '../../agent/config-loader.js';
@@ -14,10 +14,11 @@ import { COMMAND, commandForSudo, JOIN_TOKEN } from '../../installation/layout.j
 import { captureOriginalState, readOriginalState } from '../../installation/observe.js';
 import { buildOf, OWN_ROOT } from '../../installation/program.js';
 import type { CliContext } from '../context.js';
-import { CliError } from '../failure.js';
+import { CliError, UsageError } from '../failure.js';
+import type { RemoteInstall } from '../remote-install/install.js';
 import { progress, requireRoot } from '../service.js';
 import { readSettings } from '../settings-file.js';
-import { addSettings } from './agent.js';
+import { addSettings, kebab } from './agent.js';
 import { examine, report } from './check.js';
 import { installWithApt, onEnterpriseLinux } from '../../installation/packages.js';
 import { isWorker } from '../../features/workers/role.js';
@@ -29,6 +30,12 @@ interface Flags extends Record<string, unknown> {
   readonly image?: readonly string[];
   readonly start: boolean;
   readonly join?: string;
+  readonly ssh?: string;
+  readonly clusterName?: string;
+  readonly release?: readonly string[];
+  readonly addTlsName?: string;
+  /** `--ssh` runs this command, and says itself what to do next. */
+  readonly remote?: boolean;
 }
 
 export function configure(command: Command, context: CliContext): void {
@@ -37,22 +44,56 @@ export function configure(command: Command, context: CliContext): void {
       'Run it again to change settings or the build; data and pods are kept.',
   );
   command
+    .addOption(
+      new Option(
+        '--ssh <user@machine>',
+        'Install on that machine, with missing packages, and use it from this computer',
+      ).conflicts(['join', 'image', 'packagesOnly', 'start']),
+    )
+    .option(
+      '--cluster-name <name>',
+      'With --ssh: the context to join, or to found if it is new (default: the current one)',
+    )
+    .option(
+      '--release <file...>',
+      'With --ssh: archives or a version to install (default: from SKEIN_URL, or this program)',
+    )
+    .option('--add-tls-name <name>', "Add a DNS name or an address to those of this machine's certificate")
+    .addOption(new Option('--remote').hideHelp())
     .option('--with-docker', 'Also install missing packages, including Docker Engine (Debian, Ubuntu)')
     .option('--packages-only', 'Only install those packages, for running `skein agent` without systemd')
     .option('--image <file...>', 'Load these `docker save` archives first, for a machine without a registry')
     .option('--no-start', 'Do not start the service yet');
-  addSettings(command).action((flags: Flags) => installHere(flags, context));
+  addSettings(command).action(({ ssh, clusterName, release, ...flags }: Flags) => {
+    if (ssh !== undefined)
+      return installThere({ destination: ssh, clusterName, releases: release ?? [] }, flags, context);
+    if (clusterName !== undefined || release) throw new UsageError('--cluster-name and --release need --ssh');
+    return installHere(flags, context);
+  });
+}
+
+async function installThere(
+  place: Pick<RemoteInstall, 'destination' | 'clusterName' | 'releases'>,
+  { withDocker: _always, start: _start, addTlsName, ...settings }: Flags,
+  context: CliContext,
+): Promise<void> {
+  if (place.clusterName?.trim() === '') throw new UsageError('--cluster-name must not be empty');
+  const given = Object.entries(settings).filter(([, value]) => value !== undefined);
+  const flags = given.map(([key, value]) => `--${kebab(key)}=${String(value)}`);
+  if (addTlsName !== undefined) throw new UsageError('with --ssh, name further addresses with --tls-names');
+  const { installOverSsh } = await import('../remote-install/install.js');
+  await installOverSsh({ ...place, flags, isWitness: String(settings['witness']) === 'true' }, context);
 }
 
 async function installHere(flags: Flags, context: CliContext): Promise<void> {
   requireRoot('installing');
   const say = progress(context);
-  const { withDocker, packagesOnly, image = [], start, join, ...settings } = flags;
+  const { withDocker, packagesOnly, image = [], start, join, addTlsName, remote, ...settings } = flags;
   // Before changing anything, check that there is something to install and that it is valid.
   await buildOf(OWN_ROOT).catch((cause: Error) => {
     throw new CliError(cause.message, 1, { cause });
   });
-  const { text, joinToken } = configText(settings, join, context);
+  const { text, joinToken } = configText(withTlsName(settings, addTlsName), join, context);
   const place = placeIn(text);
   if (place.witness && image.length > 0) throw new CliError('a witness runs no pods: it takes no --image', 2);
   if (withDocker || packagesOnly) await installPackages(place, context);
@@ -92,6 +133,7 @@ async function installHere(flags: Flags, context: CliContext): Promise<void> {
     );
   const warning = await checkPodRange(context.clock, place);
   if (warning !== undefined) context.stderr.write(`Warning: ${warning}\n`);
+  if (remote) return;
   if (isWorker(place.dataDir))
     return void context.stdout.write(
       'This machine is a worker of the cluster. The agent starts at every boot; `skein status` on a peer shows it.\n',
@@ -144,6 +186,13 @@ async function installMissing(
   }
   say(`installing ${packages.join(', ')}`);
   await installWithApt(systemCommand, packages);
+}
+
+function withTlsName(settings: Record<string, unknown>, name: string | undefined): Record<string, unknown> {
+  if (name === undefined) return settings;
+  const present = settings['tlsNames'] ?? (readSettings().toJS() as Record<string, unknown> | null)?.['tlsNames'];
+  const { tlsNames = [] } = loadConfig({ tlsNames: present }, {}, undefined);
+  return { ...settings, tlsNames: [...new Set([...tlsNames, name])] };
 }
 
 /** The file that is there, with what the flags say put in. Checked as the agent will. */

@@ -2,21 +2,20 @@
  * `skein upgrade`: another build on all peers, one after the other, and then on the workers; stops at the first that
  * does not take it.
  */
-import { createHash } from 'node:crypto';
-import { createReadStream, existsSync } from 'node:fs';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { createReadStream } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import { isNotFound } from '../../api/errors.js';
 import type { HttpClient } from '../../client/http-client.js';
 import type { UpgradeState } from '../../installation/upgrade.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { CliError, UsageError } from '../failure.js';
+import { CliError } from '../failure.js';
 import { whileUpgrading } from '../maintenance-mark.js';
 import { connectToPeer, connectToWorker } from '../peer-client.js';
+import { openRelease, type Archive } from '../release-archives.js';
 import { progress } from '../service.js';
 
 const PATH = '/skein/v1/upgrade';
@@ -41,11 +40,6 @@ interface Status {
   readonly registered?: readonly { readonly id: string; readonly name: string }[];
   readonly workers?: readonly { readonly name: string; readonly ready: boolean }[];
 }
-interface Archive {
-  readonly file: string;
-  readonly hash: string;
-}
-
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
     .description(
@@ -235,44 +229,3 @@ async function untilWhole({ name, client, size }: Target, build: string, { clock
 /** Undefined while the agent restarts. */
 const ask = <T>({ connection }: HttpClient, path: string): Promise<T | undefined> =>
   connection.json<T>({ path }).catch(() => undefined);
-
-const sumOf = async (file: string): Promise<string> => {
-  const sum = createHash('sha256');
-  await pipeline(createReadStream(file), sum);
-  return sum.digest('hex');
-};
-
-/** A file as it is; a version from the folder of releases that SKEIN_URL names. */
-async function openRelease(release: string, folder: string, context: CliContext): Promise<Archive> {
-  if (existsSync(release)) return { file: release, hash: await sumOf(release) };
-  if (!/^v?\d+\.\d+\.\d[-.\w]*$/.test(release))
-    throw new UsageError(`there is no file ${release}, and it is no version such as 0.2.0`);
-  const base = context.env['SKEIN_URL'];
-  if (!base)
-    throw new UsageError(`set SKEIN_URL to the folder that has the releases, or name the archive of ${release}`);
-  const name = `skein-${release.replace(/^v/, '')}-linux-${process.arch === 'arm64' ? 'arm64' : 'amd64'}.tar.gz`;
-  progress(context)(`fetching ${name}`);
-  const sums = (await download(`${base.replace(/\/$/, '')}/SHA256SUMS`)).toString();
-  const hash = sums
-    .split('\n')
-    .find((line) => line.endsWith(`  ${name}`))
-    ?.split(' ')[0];
-  if (hash === undefined) throw new CliError(`${base} has no ${name}`);
-  const file = join(folder, name);
-  await writeFile(file, await download(`${base.replace(/\/$/, '')}/${name}`));
-  if ((await sumOf(file)) !== hash) throw new CliError(`${name} did not arrive whole: try again`);
-  return { file, hash };
-}
-
-async function download(url: string): Promise<Buffer> {
-  if (url.startsWith('file://')) return readFile(new URL(url));
-  const answer = await fetch(url).catch((cause: Error) => {
-    throw new CliError(
-      `cannot fetch ${url}: ${cause.cause instanceof Error ? cause.cause.message : cause.message}`,
-      1,
-      { cause },
-    );
-  });
-  if (!answer.ok) throw new CliError(`cannot fetch ${url}: ${answer.status} ${answer.statusText}`);
-  return Buffer.from(await answer.arrayBuffer());
-}

@@ -1,0 +1,42 @@
+/** What runs on the other machine. Each script is one line, because a login shell such as csh splits at line ends. */
+
+/** Prints the system, the CPU, the way to root and a new private directory. A mark sets them apart from a banner. */
+export const PROBE = [
+  'if [ "$(id -u)" = 0 ]; then root=is',
+  'elif ! command -v sudo >/dev/null; then root=never',
+  'elif sudo -n true 2>/dev/null; then root=sudo',
+  'else root=password; fi',
+  'echo "skein-probe $(uname -s) $(uname -m) $root $(mktemp -d /var/tmp/skein-install.XXXXXX)"',
+].join('; ');
+
+/** Arguments: a file. */
+export const STORE = 'umask 077 && cat >"$1"';
+
+/**
+ * Runs as root. Arguments: the directory, the name of the cluster to join or nothing, and the flags of `skein install`.
+ * It changes nothing on a member of another cluster, and leaves the administrator's kubeconfig in the directory.
+ */
+export const INSTALL = [
+  'set -eu',
+  'dir=$1 cluster=$2',
+  'shift 2',
+  'tree=$(mktemp -d /var/tmp/skein-release.XXXXXX)',
+  `trap 'rm -rf "$tree"' EXIT`,
+  'tar -xzf "$dir/release" -C "$tree" --strip-components=1 --no-same-owner',
+  'if [ -x "$tree/bin/node" ]; then node=$tree/bin/node; else node=node; fi',
+  'command -v "$node" >/dev/null || { echo "error: this package needs Node.js on the machine: name the release for Linux with --release, or set SKEIN_URL" >&2; exit 1; }',
+  'skein() { "$node" "$tree/bundle/cli/main.js" "$@"; }',
+  'data=$(sed -n "s/^dataDir: *//p" /etc/skein/config.yaml 2>/dev/null || true)',
+  'own=$(skein kubeconfig --data-dir "${data:-/var/lib/skein}" 2>/dev/null || true)',
+  'case $own in "" | *"$cluster"*) ;; *) echo "error: this machine is in another cluster: run skein reset there first" >&2; exit 1 ;; esac',
+  'if [ -z "$own" ] && [ -f "$dir/token" ]; then set -- --join "@$dir/token" "$@"; fi',
+  'skein install "$@"',
+  'data=$(sed -n "s/^dataDir: *//p" /etc/skein/config.yaml)',
+  '[ -n "$cluster" ] || { skein kubeconfig --data-dir "${data:-/var/lib/skein}" >"$tree/kubeconfig"; install -m 600 -o "$(stat -c %u "$dir")" "$tree/kubeconfig" "$dir/kubeconfig"; }',
+].join('; ');
+
+/** Arguments: a file. The mark sets it apart from a banner. */
+export const FETCH = 'echo skein-file && cat "$1"';
+
+/** Arguments: the directory. */
+export const REMOVE = 'rm -rf -- "$1"';
