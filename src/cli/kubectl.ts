@@ -14,7 +14,9 @@ const LOCAL_COMMANDS = ['config', 'completion', 'help', '--help', '-h', 'kustomi
 
 export async function runKubectl(args: readonly string[], context: CliContext, own: Run): Promise<number> {
   const folders = (context.env['PATH'] ?? '').split(delimiter).filter((folder) => folder !== '');
-  const program = folders.map((folder) => join(folder, 'kubectl')).find((file) => existsSync(file));
+  const program = folders
+    .map((folder) => join(folder, process.platform === 'win32' ? 'kubectl.exe' : 'kubectl'))
+    .find((file) => existsSync(file));
   const asksForHelp = args[0] === '--help' || args[0] === '-h';
   if (program === undefined) return own(asksForHelp ? ['help', 'kubectl'] : args, context);
   const env = { ...context.env, ...kubeconfigOf(context) };

@@ -7,7 +7,7 @@ import { candidates } from './completion.js';
 import { withCommandFirst } from './compose/leading-flags.js';
 import { beginCommand } from './connection.js';
 import type { CliContext } from './context.js';
-import { describeFailure, SilentExit, UsageError } from './failure.js';
+import { CliError, describeFailure, SilentExit, UsageError } from './failure.js';
 import { runKubectl } from './kubectl.js';
 import { packageVersion } from '../platform/host/package-version.js';
 
@@ -190,6 +190,16 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
   ],
 };
 
+/** Commands that act on this machine's agent or its data. */
+const LINUX_ONLY = ['agent', 'check', 'install', 'reset', 'uninstall', 'restore', 'store'];
+
+function requireLinux([name = '', ...rest]: readonly string[]): void {
+  if (process.platform === 'linux' || !LINUX_ONLY.includes(name)) return;
+  if (rest.some((arg) => /^(?:-h$|--help$|--ssh(?:=|$))/.test(arg))) return;
+  const remedy = name === 'install' ? 'name a machine with --ssh' : 'run it there';
+  throw new CliError(`skein ${name} acts on a Linux machine of the cluster: ${remedy}`);
+}
+
 /** The width of help texts, whatever the terminal: they are compared in tests and pasted into documents. */
 const HELP_WIDTH = 120;
 
@@ -204,6 +214,7 @@ export async function run(typed: readonly string[], context: CliContext): Promis
       for (const found of candidates(await buildProgram(words, context), words)) context.stdout.write(`${found}\n`);
       return 0;
     }
+    requireLinux(args);
     const program = await buildProgram(args, context);
     if (args.length === 0) {
       context.stdout.write(program.helpInformation());

@@ -2,13 +2,15 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { parseRepository } from '../../api/registry/names.js';
-import type { HttpConnection } from '../../client/http-connection.js';
+import type { HttpClient } from '../../client/http-client.js';
 import { invocationOf, type Build } from '../../compose/translate/builds.js';
 import { objectName } from '../../compose/translate/names.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText } from '../failure.js';
 import { pushImage } from '../images/push.js';
 import { printable } from '../printers/printable.js';
+import { OWN_ARCH } from '../release-archives.js';
+import { architecturesOf, checkArchitecture, forNodes } from './platforms.js';
 
 async function dockerBuild(build: Build, context: CliContext): Promise<void> {
   const { service, input } = build;
@@ -33,21 +35,27 @@ async function dockerBuild(build: Build, context: CliContext): Promise<void> {
 /** The images, pinned by digest, by service. */
 export async function buildImages(
   builds: readonly Build[],
-  connection: HttpConnection,
+  client: HttpClient,
   namespace: string,
   context: CliContext,
 ): Promise<Map<string, string>> {
   const images = new Map<string, string>();
+  if (builds.length === 0) return images;
+  const nodes = await architecturesOf(client);
   for (const build of builds) {
     const repository = parseRepository(`${namespace}/${objectName(build.service)}`);
     if (!repository) throw new CliError(`${build.service} cannot be the name of an image`);
     context.stdout.write(`${build.service}: building\n`);
-    await dockerBuild(build, context);
+    await dockerBuild(forNodes(build, nodes, OWN_ARCH), context);
+    const check = (architecture: string | undefined) => {
+      const warning = checkArchitecture(build, architecture, nodes);
+      if (warning !== undefined) context.stderr.write(`Warning: ${warning}\n`);
+    };
     const docker = build.tag.split('/').at(-1)?.includes(':') ? build.tag : `${build.tag}:latest`;
     const { image, blobs, sentBlobs, sentBytes } = await pushImage(
-      connection,
+      client.connection,
       { docker },
-      { repository, tag: 'latest' },
+      { repository, tag: 'latest', check },
       context,
     );
     context.stdout.write(

@@ -7,6 +7,7 @@ import { readProject, type Project } from '../../compose/read/project.js';
 import { child, itemsOf, textOf } from '../../compose/read/tree.js';
 import { objectName } from '../../compose/translate/names.js';
 import type { Warnings } from '../../compose/warnings.js';
+import { nativePath, portablePath } from '../../compose/windows-paths.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText, UsageError } from '../failure.js';
 import { printable } from '../printers/printable.js';
@@ -14,18 +15,22 @@ import type { ProjectFlags } from './project-flags.js';
 
 export { addProjectOptions, repeated, type ProjectFlags } from './project-flags.js';
 
+const IS_WINDOWS = process.platform === 'win32';
+
+/** A path of this system, as a project is read with it. */
+export const projectPath = (path: string): string => (IS_WINDOWS ? portablePath(path) : path);
+const ownPath = (path: string) => (IS_WINDOWS ? nativePath(path) : path);
+
 export const diskFiles: Files = {
   stat(path) {
     try {
-      const stats = statSync(path);
+      const stats = statSync(ownPath(path));
       const kind = stats.isFile() ? 'file' : stats.isDirectory() ? 'directory' : 'other';
       // A pipe, as in `-f <(…)`, has no path.
-      return {
-        kind,
-        mode: stats.mode & 0o777,
-        owner: `${stats.uid}:${stats.gid}`,
-        realPath: kind === 'other' ? path : realpathSync(path),
-      };
+      const realPath = kind === 'other' ? path : projectPath(realpathSync(ownPath(path)));
+      // Windows has neither owners nor a bit for programs. Docker Desktop lets every file be run too.
+      if (IS_WINDOWS) return { kind, mode: 0o755, realPath };
+      return { kind, mode: stats.mode & 0o777, owner: `${stats.uid}:${stats.gid}`, realPath };
     } catch (error) {
       if (['ENOENT', 'ENOTDIR', 'ELOOP', 'ERR_INVALID_ARG_VALUE'].includes((error as NodeJS.ErrnoException).code ?? ''))
         return undefined;
@@ -33,7 +38,7 @@ export const diskFiles: Files = {
     }
   },
   read(path, maxBytes) {
-    const file = openSync(path, 'r');
+    const file = openSync(ownPath(path), 'r');
     try {
       const buffer = Buffer.allocUnsafe(maxBytes);
       let size = 0;
@@ -44,7 +49,7 @@ export const diskFiles: Files = {
       closeSync(file);
     }
   },
-  list: (path) => readdirSync(path),
+  list: (path) => readdirSync(ownPath(path)),
 };
 
 export function printWarnings(warnings: Warnings, { stderr }: CliContext): void {
@@ -64,8 +69,8 @@ export function explained<T>(work: () => T): T {
 
 export function loadProject(flags: ProjectFlags, { env, homeDir }: CliContext, warn: Warn): Project {
   const options = {
-    cwd: process.cwd(),
-    homeDir,
+    cwd: projectPath(process.cwd()),
+    homeDir: projectPath(homeDir),
     env,
     paths: flags.file,
     envFiles: flags.envFile,

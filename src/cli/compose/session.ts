@@ -45,7 +45,7 @@ export function sourceOf(
           warn,
         ),
       ),
-    build: async (builds) => (await import('./images.js')).buildImages(builds, http.connection, namespace, context),
+    build: async (builds) => (await import('./images.js')).buildImages(builds, http, namespace, context),
   };
 }
 

@@ -10,7 +10,7 @@ import { decodeText } from '../../base/text.js';
 import { located } from '../../compose/problems.js';
 import { Sources } from '../../compose/read/sources.js';
 import { isHttpsUrl } from '../../platform/net/https-fetch.js';
-import { diskFiles, explained } from '../compose/project.js';
+import { diskFiles, explained, projectPath } from '../compose/project.js';
 import type { ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { parseDuration, shortDuration } from '../duration.js';
@@ -177,12 +177,12 @@ export function settingsOf(url: string, flags: AddFlags, before: GitSettings | u
 
 /** The files see none of this shell's variables. */
 function variablesOf(paths: readonly string[], { stderr }: CliContext): string {
-  const sources = new Sources(diskFiles, process.cwd(), (at, text) =>
+  const sources = new Sources(diskFiles, projectPath(process.cwd()), (at, text) =>
     stderr.write(`Warning: ${printable(located(at, text))}\n`),
   );
   const found = explained(() =>
     sources.variables(
-      paths.map((path) => ({ path: resolve(path) })),
+      paths.map((path) => ({ path: projectPath(resolve(path)) })),
       () => undefined,
     ),
   );

@@ -20,9 +20,13 @@ export interface BlobFile extends Descriptor {
   readonly path: string;
 }
 
+const MAX_CONFIG_BYTES = 16 * 2 ** 20;
+
 export interface PreparedImage {
   readonly manifest: Buffer;
   readonly blobs: readonly BlobFile[];
+  /** The CPU that it is for, such as arm64, if it says so. */
+  readonly architecture: string | undefined;
 }
 
 export class NoRoomError extends CliError {}
@@ -120,5 +124,17 @@ async function convert(archive: Readable, directory: string): Promise<PreparedIm
     config: reference(config),
     layers: paths.flatMap((path) => layers.get(path) ?? []).map(reference),
   };
-  return { manifest: Buffer.from(JSON.stringify(manifest)), blobs: [config, ...layers.values()] };
+  const architecture =
+    config.size <= MAX_CONFIG_BYTES ? architectureIn(await readFile(config.path, 'utf8')) : undefined;
+  return { manifest: Buffer.from(JSON.stringify(manifest)), blobs: [config, ...layers.values()], architecture };
+}
+
+function architectureIn(config: string): string | undefined {
+  try {
+    const { architecture } = JSON.parse(config) as { architecture?: unknown };
+    return typeof architecture === 'string' && /^\w{1,20}$/.test(architecture) ? architecture : undefined;
+  } catch {
+    // The node that pulls the image reports what is wrong with it.
+    return undefined;
+  }
 }

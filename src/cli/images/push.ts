@@ -18,6 +18,8 @@ import { NoRoomError, prepareImage, type PreparedImage } from './archive.js';
 export interface PushTarget {
   readonly repository: Repository;
   readonly tag: string;
+  /** May refuse the image by throwing, before anything is sent. */
+  readonly check?: (architecture: string | undefined) => void;
 }
 
 /** An image of the user's Docker, or an archive. */
@@ -108,6 +110,7 @@ export async function pushImage(
     const image = await ('docker' in source
       ? prepareFromDocker(source.docker, directory, env)
       : prepareImage(source.archive, directory));
+    target.check?.(image.architecture);
     return await send(connection, image, target);
   } finally {
     await rm(directory, { recursive: true, force: true });

@@ -4,6 +4,7 @@
  */
 import { posix } from 'node:path';
 import { errorAt, type Warn } from '../problems.js';
+import { pathWrittenIn } from '../windows-paths.js';
 import type { Budget } from './budget.js';
 import { commandWords, shortDevice, shortMount, shortPorts } from './short-forms.js';
 import {
@@ -33,8 +34,10 @@ export const RELATIVE = 'x-relative';
 type Rewrite = (tree: Tree, key: string, origin: Origin) => Tree;
 type Rewrites = Readonly<Record<string, Rewrite>>;
 
-export const absolutePath = (path: string, { directory, homeDir }: Pick<Origin, 'directory' | 'homeDir'>): string =>
-  path.startsWith('~') ? posix.join(homeDir, path.slice(1)) : posix.resolve(directory, path);
+export function absolutePath(written: string, { directory, homeDir }: Pick<Origin, 'directory' | 'homeDir'>): string {
+  const path = pathWrittenIn(directory, written);
+  return path.startsWith('~') ? posix.join(homeDir, path.slice(1)) : posix.resolve(directory, path);
+}
 
 export const isRemote = (path: string): boolean => /^([a-z][a-z-]*:\/\/|git@|github\.com\/|service:)/.test(path);
 
@@ -136,7 +139,10 @@ const mount: Rewrite = (item, key, origin) => {
     target: target === '' ? undefined : posix.join(target, '.').replace(/(?<=.)\/$/, ''),
   });
   if (textAt(long, 'type') !== 'bind' || source === '') return clean;
-  return withFields(clean, { source: absolutePath(source, origin), [RELATIVE]: !/^[/~]/.test(source) });
+  return withFields(clean, {
+    source: absolutePath(source, origin),
+    [RELATIVE]: !/^[/~]/.test(pathWrittenIn(origin.directory, source)),
+  });
 };
 
 const dependsOn: Rewrite = (tree, key, origin) =>

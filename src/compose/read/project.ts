@@ -3,6 +3,7 @@ import { posix } from 'node:path';
 import { ownValue } from '../../base/own-value.js';
 import type { Files } from '../files.js';
 import { ComposeError, errorAt, NoProjectError, quote, type Warn } from '../problems.js';
+import { isWindowsPath, pathWrittenIn } from '../windows-paths.js';
 import { interpolate, type Lookup } from './interpolation.js';
 import { readModel } from './model.js';
 import { Sources } from './sources.js';
@@ -54,7 +55,7 @@ function defaultPaths(directory: string, sources: Sources): string[] {
 }
 
 function locate(options: ProjectOptions, sources: Sources) {
-  const resolve = (path: string) => posix.resolve(options.cwd, path);
+  const resolve = (path: string) => posix.resolve(options.cwd, pathWrittenIn(options.cwd, path));
   const shell: Lookup = (name) => ownValue(options.env, name);
   const variablesIn = (directory: string, outer: Lookup): Lookup => {
     const named = options.envFiles ?? shell('COMPOSE_ENV_FILES')?.split(',');
@@ -68,7 +69,8 @@ function locate(options: ProjectOptions, sources: Sources) {
   const given = options.directory === undefined ? undefined : resolve(options.directory);
   const start = given ?? (options.paths?.[0] === undefined ? options.cwd : posix.dirname(resolve(options.paths[0])));
   const near = variablesIn(start, shell);
-  const named = options.paths ?? (near('COMPOSE_FILE') || undefined)?.split(near('COMPOSE_PATH_SEPARATOR') || ':');
+  const separator = near('COMPOSE_PATH_SEPARATOR') || (isWindowsPath(options.cwd) ? ';' : ':');
+  const named = options.paths ?? (near('COMPOSE_FILE') || undefined)?.split(separator);
   const paths = named?.map(resolve) ?? defaultPaths(start, sources);
   const directory = given ?? posix.dirname(paths[0] ?? start);
   return { paths, directory, variables: directory === start ? near : variablesIn(directory, near) };

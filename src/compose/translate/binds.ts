@@ -7,6 +7,7 @@ import { BACKUP_ANNOTATION } from '../../api/backups/resources.js';
 import { COPIED_VOLUMES, DIRECTORY_MARK } from '../../api/skein/docker-annotations.js';
 import { isRecord } from '../../base/is-record.js';
 import { RELATIVE } from '../read/long-forms.js';
+import { isWindowsPath, nativePath } from '../windows-paths.js';
 import { attach, isMounted, pathBelow, type Placement } from './attach.js';
 import { present, type Context, type Draft } from './draft.js';
 import type { Field } from './field.js';
@@ -43,6 +44,8 @@ export function noteBackup(draft: Draft, volume: string, options: Field, { readO
 }
 
 function hostMount(draft: Draft, mount: Field, path: string, placement: Placement): void {
+  if (isWindowsPath(path))
+    throw mount.error(`${nativePath(path)} is outside the project, and no node has it; move it into the project`);
   const propagation = mount.get('bind').get('propagation').text()?.replace(/^r/, '');
   const mountPropagation =
     propagation === 'shared' ? 'Bidirectional' : propagation === 'slave' ? 'HostToContainer' : undefined;

@@ -1,6 +1,7 @@
 /** `build` as the arguments of `docker build`. */
 import { posix } from 'node:path';
 import { isRemote } from '../read/long-forms.js';
+import { nativePath, pathWrittenIn } from '../windows-paths.js';
 import { definitionOf, type Context } from './draft.js';
 import type { Field } from './field.js';
 
@@ -38,7 +39,12 @@ export function buildOf(key: string, service: Field, context: Context): Build | 
       .entries()
       .flatMap(([one, value]) => (value.isSet ? [`${one}=${value.text()}`] : []));
   const [input, file] = [build.get('dockerfile_inline').text(), build.get('dockerfile').text()];
-  pass('file', input === undefined ? file && (isRemote(directory) ? file : posix.resolve(directory, file)) : '-');
+  pass(
+    'file',
+    input === undefined
+      ? file && (isRemote(directory) ? file : nativePath(posix.resolve(directory, pathWrittenIn(directory, file))))
+      : '-',
+  );
   pass('target', build.get('target').text());
   pass('network', build.get('network').text());
   pass('shm-size', build.get('shm_size').bytes()?.toString());
@@ -56,7 +62,8 @@ export function buildOf(key: string, service: Field, context: Context): Build | 
   for (const [, other] of build.get('additional_contexts').entries()) {
     if (other.required().startsWith('service:')) throw other.error("another service's image cannot be a context");
   }
-  pass('build-context', ...pairs('additional_contexts'));
+  for (const [name, other] of build.get('additional_contexts').entries())
+    pass('build-context', `${name}=${nativePath(other.required())}`);
   pass('tag', ...build.get('tags').texts());
   pass('cache-from', ...build.get('cache_from').texts());
   pass('cache-to', ...build.get('cache_to').texts());
@@ -70,14 +77,15 @@ export function buildOf(key: string, service: Field, context: Context): Build | 
     const secret = definitionOf(context, 'secrets', source, item);
     const variable = secret.get('environment').text();
     if (variable !== undefined) env[`SKEIN_BUILD_SECRET_${index}`] = context.project.lookup(variable) ?? '';
-    const from = variable === undefined ? `src=${secret.get('file').required()}` : `env=SKEIN_BUILD_SECRET_${index}`;
+    const from =
+      variable === undefined ? `src=${nativePath(secret.get('file').required())}` : `env=SKEIN_BUILD_SECRET_${index}`;
     // The value of this flag is a line of CSV.
     pass(
       'secret',
       [`id=${item.get('target').text() ?? source}`, from].map((part) => `"${part.replaceAll('"', '""')}"`).join(),
     );
   }
-  return { service: key, tag, args: [...args, '--', directory], variables, input, env };
+  return { service: key, tag, args: [...args, '--', nativePath(directory)], variables, input, env };
 }
 
 /**

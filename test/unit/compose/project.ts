@@ -16,15 +16,16 @@ export const DIRECTORY = '/home/user/shop';
 export interface Sample {
   /** By their paths relative to the project. */
   readonly files: Readonly<Record<string, string | Uint8Array>>;
+  readonly directory?: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly paths?: readonly string[];
   readonly envFiles?: readonly string[];
   readonly profiles?: readonly string[];
 }
 
-function memoryFiles(sample: Sample): Files {
+function memoryFiles({ directory = DIRECTORY, ...sample }: Sample): Files {
   const files = new Map(
-    Object.entries(sample.files).map(([path, content]) => [posix.resolve(DIRECTORY, path), Buffer.from(content)]),
+    Object.entries(sample.files).map(([path, content]) => [posix.resolve(directory, path), Buffer.from(content)]),
   );
   const list = (path: string) => [
     ...new Set(
@@ -47,7 +48,8 @@ export function read(sample: Sample) {
   const warnings: string[] = [];
   const files = memoryFiles(sample);
   const warn = (...args: Parameters<typeof located>) => void warnings.push(located(...args));
-  const project = readProject({ ...sample, env: sample.env ?? {}, cwd: DIRECTORY, homeDir: '/home/user' }, files, warn);
+  const cwd = sample.directory ?? DIRECTORY;
+  const project = readProject({ ...sample, env: sample.env ?? {}, cwd, homeDir: '/home/user' }, files, warn);
   return { project, files, warn, warnings };
 }
 
