@@ -1,4 +1,4 @@
-/** The npm package with Node.js for Windows, under Wine, against a real agent. `scripts/release-check windows` prepares both. */
+/** The npm package with Node.js for Windows, under Wine, against a real agent. `scripts/release-check laptop` prepares both. */
 import assert from 'node:assert/strict';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

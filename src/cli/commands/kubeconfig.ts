@@ -36,9 +36,11 @@ export function configure(command: Command, context: CliContext): void {
       try {
         text = readTextFile(file);
       } catch (cause) {
-        const isClosed = (cause as NodeJS.ErrnoException).code === 'EACCES';
-        const why = isClosed ? forbiddenText(file) : `cannot read the kubeconfig: ${systemText(cause)}`;
-        throw new CliError(why, 1, { cause });
+        const { code } = cause as NodeJS.ErrnoException;
+        const why = code === 'EACCES' ? forbiddenText(file) : `cannot read the kubeconfig: ${systemText(cause)}`;
+        const hasNoAgent = code === 'ENOENT' && flags.dataDir === undefined;
+        const remedy = hasNoAgent ? '\nRun this on a peer. From here, `skein access grant` makes a kubeconfig.' : '';
+        throw new CliError(why + remedy, 1, { cause });
       }
       if (flags.name?.trim() === '') throw new UsageError('--name must not be empty');
       await deliver(flags.server === undefined ? text : withServer(text, flags.server), flags, context);

@@ -233,7 +233,7 @@ Options:
       ],
       [
         'kubeconfig',
-        /^error: cannot read the kubeconfig: open \/nonexistent\/admin\.kubeconfig: no such file or directory$/,
+        /^error: cannot read the kubeconfig: open \/nonexistent\/admin\.kubeconfig: no such file or directory\nRun this on a peer\. [^\n]+$/,
       ],
       ['apply -f /none.yaml', /^error: the path "\/none\.yaml" does not exist$/],
       ['image import /none.tar', /^error: cannot read the archive: open \/none\.tar: no such file or directory$/],
