@@ -1,5 +1,7 @@
 /** `skein up` and `skein down` with real containers. test/release/compose-postgres.test.ts adds load and the loss of a machine. */
 import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { join } from 'node:path';
 import { compare, readRecord } from './comparison/compare.js';
 import { skeinEngine } from './comparison/engines.js';
 import { SAMPLE } from './comparison/projects.js';
@@ -111,6 +113,38 @@ describe('a Compose project', function () {
     assert.match(stderr, /error: web: it exited with 3[^]*The update was rolled back\.\n$/);
     assert.deepEqual(await names('configmaps,secrets'), before);
     assert.equal(await inWeb('echo $MODE; cat /site/index.html'), 'first\none\n');
+  });
+
+  it('is not updated with an image for another CPU, whether that is built or found on the node', async () => {
+    const other = process.arch === 'arm64' ? 'amd64' : 'arm64';
+    // `docker import` of older engines ignores --platform. The one layer is an empty archive.
+    const layer = '\0'.repeat(1024);
+    const rootfs = { type: 'layers', diff_ids: [`sha256:${createHash('sha256').update(layer).digest('hex')}`] };
+    await project.write({
+      'image/layer.tar': layer,
+      'image/config.json': JSON.stringify({ os: 'linux', architecture: other, config: {}, rootfs }),
+      'image/manifest.json': JSON.stringify([
+        { Config: 'config.json', RepoTags: ['foreign:1'], Layers: ['layer.tar'] },
+      ]),
+    });
+    const archive = join(project.directory, 'image.tar');
+    await must('tar', ['-cf', archive, '-C', join(project.directory, 'image'), '.']);
+    await cluster.lab.docker(1, 'load', '--input', archive);
+    const generation = () => kubectl('get', 'deploy/web', '-o', 'jsonpath={.metadata.generation}');
+    const before = await generation();
+    await project.write({
+      '.env': 'MODE=first\nKEY=hidden\n',
+      'foreign/Dockerfile': 'FROM foreign:1\n',
+      'built.yaml': 'services: {web: {image: web, build: ./foreign}}',
+      'found.yaml': 'services: {web: {image: "foreign:1", pull_policy: never}}',
+    });
+    for (const file of ['built.yaml', 'found.yaml']) {
+      const files = ['compose.yaml', file].map((name) => `--file=${join(project.directory, name)}`);
+      const { code, stderr } = await project.skein(...up, ...files, 'web');
+      assert.equal(code, 1);
+      assert.match(stderr, new RegExp(`error: web: .* is for (linux/)?${other}[^]*Nothing was changed`));
+    }
+    assert.equal(await generation(), before);
   });
 
   it('stops a renamed service before its successor gets the volume, and prunes', async () => {

@@ -40,6 +40,8 @@ export interface ImageReport {
   readonly settings?: ImageSettings | undefined;
   /** The node puts the `VOLUME`s of a Compose container into its trash when it removes the container. */
   readonly keepsVolumes?: true | undefined;
+  /** The image's platform, such as `linux/arm64`, if the node has neither that CPU nor an emulator. */
+  readonly wrongPlatform?: string | undefined;
 }
 
 const textsOf = (value: unknown): string[] =>
@@ -68,9 +70,9 @@ export function imageSettingsOf(config: unknown): ImageSettings {
 }
 
 /** A long report loses its ports first, which come in ranges, and then all settings. */
-export function imageReportText({ id, settings, keepsVolumes }: ImageReport): string {
+export function imageReportText({ id, settings, keepsVolumes, wrongPlatform }: ImageReport): string {
   const texts = [settings, settings && { ...settings, ExposedPorts: [] }].map((one) =>
-    JSON.stringify({ id, settings: one, keepsVolumes }),
+    JSON.stringify({ id, settings: one, keepsVolumes, wrongPlatform }),
   );
   return texts.find(({ length }) => length <= MAX_REPORT_LENGTH) ?? JSON.stringify({ id });
 }
@@ -87,6 +89,7 @@ export function parseImageReport(text: string): ImageReport | undefined {
   return {
     id: report['id'],
     ...(report['keepsVolumes'] === true && { keepsVolumes: true }),
+    ...(typeof report['wrongPlatform'] === 'string' && { wrongPlatform: report['wrongPlatform'] }),
     ...(isRecord(report['settings']) && { settings: imageSettingsOf(report['settings']) }),
   };
 }

@@ -35,6 +35,8 @@ export interface Inspection {
   readonly isOptional?: boolean;
   /** An earlier `up` has pulled this image, so it is not announced. */
   readonly isUnchanged?: boolean;
+  /** The service runs, and its file names no platform. An image for another CPU must not replace it. */
+  readonly needsOwnPlatform?: boolean;
 }
 
 export const isInspection = ({ metadata }: Pod): boolean => metadata.annotations?.[INSPECT_IMAGE] !== undefined;
@@ -108,7 +110,8 @@ export function planInspections(
       const own = containersOf(workload).find(({ name }) => name === objectName(service));
       const policy = isPulled ? 'Always' : pull === 'never' ? 'Never' : 'IfNotPresent';
       const specs = places.map((place) => inspectionSpec(reference, policy, own, { ...place, securityContext }));
-      return [{ wish, isPulled, specs, isUnchanged }];
+      const needsOwnPlatform = nodes.size > 0 && !pod.nodeSelector?.['kubernetes.io/arch'];
+      return [{ wish, isPulled, specs, isUnchanged, needsOwnPlatform }];
     });
   });
 }
@@ -162,6 +165,9 @@ export function pushAdvice(outcome: Outcome, reference: string, namespace: strin
   );
 }
 
+const wrongPlatformText = ({ service, reference }: ImageWish, platform: string, node = '') =>
+  printable(`${service}: ${reference} is for ${platform}, which ${node} cannot run`);
+
 /** Resolves with what is known of the images then. Throws if one cannot be pulled. */
 export async function inspectImages(
   client: ProjectClient,
@@ -205,6 +211,15 @@ export async function inspectImages(
           throw new (mayPass ? PullError : DeployError)(
             `${service}: ${printable(text)}${pushAdvice(outcome, reference, client.namespace)}\nNothing was changed.`,
           );
+        }
+        // An image that already runs is only labeled wrongly.
+        if (outcome.type === 'read' && outcome.report.wrongPlatform && outcome.report.id !== before.get(service)?.id) {
+          const text = wrongPlatformText(inspection.wish, outcome.report.wrongPlatform, pod?.spec?.nodeName);
+          if (inspection.needsOwnPlatform && !inspection.isOptional)
+            throw new DeployError(
+              `${text}. Use an image for that node, or set the service's platform to that of the nodes that can run it.\nNothing was changed.`,
+            );
+          report.warning(`Warning: ${text}\n`);
         }
         if (outcome.type === 'read') known.set(service, knownAfter(inspection, outcome.report, before.get(service)));
         waiting.delete(name);

@@ -13,6 +13,7 @@ import type { EphemeralContainer, Pod, Secret } from '../../api/types/core-v1.js
 import { maySleep } from '../../api/skein/sleep.js';
 import type { Client } from '../../client/client.js';
 import type { EventType } from '../../client/event-recorder.js';
+import { mayRunForeign } from '../../platform/host/emulators.js';
 import type { ImageManager, PullPolicy } from '../images/image-manager.js';
 import { publicImageId } from '../images/reference.js';
 import { RuntimeError, type Image, type Runtime, type Sandbox } from '../runtime/runtime.js';
@@ -190,10 +191,12 @@ export class ContainerStarter {
     const imageVolumes = image && (await this.imageVolumes(state, spec, run));
     if (!image || !imageVolumes || state.ending.signal.aborted) return;
     if (state.pod.metadata.annotations?.[INSPECT_IMAGE] === 'true') {
+      const { foreign, platform } = image;
       const report = imageReportText({
         id: publicImageId(image, spec.image ?? ''),
         settings: image.settings,
         keepsVolumes: this.deps.runtime.ownVolumes && true,
+        wrongPlatform: foreign && platform && !(await mayRunForeign(platform)) ? platform : undefined,
       });
       return this.failed(state, spec.name, IMAGE_INSPECTED, report, INSPECTION_RETRY);
     }

@@ -22,7 +22,7 @@ import { translated, type Json } from '../compose/project.js';
 import { skein } from './terminal.js';
 
 /** The `VOLUME`s by image. Other images cannot be read. */
-const VOLUMES: Readonly<Record<string, string[]>> = { db: ['/rows'], plain: [] };
+const VOLUMES: Readonly<Record<string, string[]>> = { db: ['/rows'], plain: [], arm: [] };
 
 describe('the data of a Compose project on an API server', function () {
   this.timeout(60_000);
@@ -56,7 +56,9 @@ describe('the data of a Compose project on an API server', function () {
     for (const pod of (await cluster.client.list(PODS, { namespace })).items) {
       if (!pod.metadata.annotations?.[INSPECT_IMAGE]) continue;
       const image = pod.spec?.containers[0]?.image ?? '';
-      const message = JSON.stringify({ id: image, settings: VOLUMES[image] && { Volumes: VOLUMES[image] } });
+      const wrongPlatform = image === 'arm' ? 'linux/arm64' : undefined;
+      const settings = VOLUMES[image] && { Volumes: VOLUMES[image] };
+      const message = JSON.stringify({ id: image, settings, wrongPlatform });
       const state = { waiting: { reason: IMAGE_INSPECTED, message } };
       const containerStatuses = [{ name: 'image', image, imageID: '', ready: false, restartCount: 0, state }];
       await cluster.client.updateStatus(PODS, { ...pod, status: { containerStatuses } });
@@ -105,6 +107,20 @@ describe('the data of a Compose project on an API server', function () {
   }
   const deployments = async () =>
     (await cluster.client.list(DEPLOYMENTS, { namespace })).items.map(({ metadata }) => metadata.name);
+
+  it('stays in a running service that an image for another CPU would replace, unless the file names a platform', async () => {
+    await runEarlier('plain');
+    const pod = await cluster.client.get(PODS, namespace, 'old');
+    const conditions = [{ type: 'Ready', status: 'True' }];
+    await cluster.client.updateStatus(PODS, { ...pod, status: { phase: 'Running', conditions } });
+    const before = await cluster.client.list(DEPLOYMENTS, { namespace });
+    const refused = await cli('up --timeout 3s', 'services: {old: {image: arm}}');
+    assert.match(refused.err, /^error: old: arm is for linux\/arm64, which h1 cannot run[^]*Nothing was changed/m);
+    assert.deepEqual((await cluster.client.list(DEPLOYMENTS, { namespace })).items, before.items);
+    const { err, out } = await cli('up --timeout 3s', 'services: {old: {image: arm, platform: linux/amd64}}');
+    assert.match(err, /^Warning: old: arm is for linux\/arm64/m);
+    assert.match(out, /update deployment\/old/);
+  });
 
   for (const flag of ['--discard-container-data', '--volumes']) {
     it(`is deleted with its container by down ${flag}, but not by down`, async () => {
