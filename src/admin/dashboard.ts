@@ -7,6 +7,7 @@ import { readFile } from 'node:fs/promises';
 import { extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ApiError, notFoundPath } from '../api/errors.js';
+import { clusterNameOf } from '../api/skein/cluster-name.js';
 import type { MembershipView } from '../p2p/membership-view.js';
 import { attributesOf } from '../cluster/liveness.js';
 import type { ApiRequest, ApiResponse } from '../control/apiserver/http/messages.js';
@@ -40,6 +41,8 @@ export interface DashboardPeer {
 
 export interface DashboardDeps {
   readonly self: string;
+  /** The cluster's name. */
+  readonly cluster?: string;
   /** All known peers, including unreachable ones. */
   peers(): readonly DashboardPeer[];
   /** Where the files may be; the first folder that has them counts. */
@@ -47,7 +50,7 @@ export interface DashboardDeps {
 }
 
 /** The peers of a cluster as browsers reach them. */
-export function dashboardPeers(membership: MembershipView): DashboardPeer[] {
+function dashboardPeers(membership: MembershipView): DashboardPeer[] {
   return membership.members().flatMap((member) => {
     const { address, apiPort } = attributesOf(member);
     if (address === undefined || apiPort === undefined) return [];
@@ -105,7 +108,7 @@ export class Dashboard {
 
   private answerPeers(response: ApiResponse): void {
     const { deps } = this;
-    const body = JSON.stringify({ self: deps.self, peers: deps.peers() });
+    const body = JSON.stringify({ self: deps.self, cluster: deps.cluster, peers: deps.peers() });
     response.writeHead(200, { 'Content-Type': 'application/json', 'Cache-Control': 'no-store' }).end(body);
   }
 
@@ -148,3 +151,10 @@ export class Dashboard {
     return undefined;
   }
 }
+
+export const dashboardOf = (clusterId: string, membership: MembershipView): Dashboard =>
+  new Dashboard({
+    self: membership.self.name,
+    cluster: clusterNameOf(clusterId),
+    peers: () => dashboardPeers(membership),
+  });

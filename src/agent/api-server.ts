@@ -2,7 +2,7 @@
 import { warningTexts } from '../api/problems/peer.js';
 import { processHarm } from '../admin/chaos.js';
 import { ClusterMetrics } from '../admin/cluster-metrics.js';
-import { clientPeers, dashboardPeers, Dashboard } from '../admin/dashboard.js';
+import { clientPeers, dashboardOf } from '../admin/dashboard.js';
 import { removeMachine, joinEndpoints, isWorkerIn } from '../admin/join-endpoints.js';
 import { PeerForwarder } from '../admin/peer-forwarding.js';
 import { createAdminApi, type AdminDeps } from '../admin/routes.js';
@@ -77,7 +77,7 @@ function adminDeps(peer: Peer, features: PeerFeatures): Omit<AdminDeps, 'importI
     }),
     sessions,
     oidc,
-    dashboard: new Dashboard({ self: membership.self.name, peers: () => dashboardPeers(membership) }),
+    dashboard: dashboardOf(peer.identity.clusterId, membership),
     chaos: {
       ...base,
       enabled: config.chaos,

@@ -20,15 +20,16 @@ export function Frame({
   readonly doors: readonly Door[];
   readonly children: ComponentChildren;
 }): JSX.Element {
-  const { router, api } = useApp();
+  const { router, api, link } = useApp();
+  const cluster = link.cluster.value;
   const { parts } = router.place.value;
   const [here = ''] = parts;
   const { items: found = [], omitted = 0 } = useProblems().value ?? {};
   const title = parts.length > 1 ? (parts.at(-1) ?? '') : (doors.find(({ path }) => path === here)?.title ?? '');
   useEffect(() => {
-    document.title = `${title} · skein`;
+    document.title = `${title} · ${cluster}`;
     document.querySelector('.doors [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'center' });
-  }, [title, here]);
+  }, [title, here, cluster]);
   const main = useRef<HTMLElement>(null);
   const first = useRef(true);
   useLayoutEffect(() => {
@@ -53,7 +54,7 @@ export function Frame({
       </a>
       <nav class="rail" aria-label="Views">
         <a class="brand" href="#/">
-          <Mark /> skein
+          <Mark /> <span class="cluster-name">{cluster}</span>
         </a>
         <div class="doors">
           {doors.map(({ path, title }) => (

@@ -354,6 +354,7 @@ data: { tea: black }`);
   it('goes on through another peer when its own is killed', async () => {
     await view('Cluster');
     await row(/^h1.*orders the writes/).waitFor();
+    assert.match(await page.title(), /^Cluster · skein-[0-9a-f]{8}$/);
     assert.deepEqual(errors, []);
     await cluster.agent(1).kill();
     const killed = Date.now();

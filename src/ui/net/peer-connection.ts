@@ -12,6 +12,8 @@ export interface Peer {
 
 interface Known {
   readonly self: string;
+  /** Peers of 0.4.0 and earlier do not send it. */
+  readonly cluster?: string;
   readonly peers: readonly Peer[];
 }
 
@@ -38,6 +40,7 @@ export interface PeerConnectionDeps {
 
 export class PeerConnection {
   readonly current = signal<Peer>({ name: '', url: '' });
+  readonly cluster = signal('skein');
   readonly peers = signal<readonly Peer[]>([]);
   /** No peer has answered since then, in milliseconds; undefined while one does. */
   readonly silentSinceMs = signal<number | undefined>(undefined);
@@ -111,7 +114,8 @@ export class PeerConnection {
     }
   }
 
-  private take(url: string, { self, peers }: Known): void {
+  private take(url: string, { self, cluster, peers }: Known): void {
+    if (cluster !== undefined) this.cluster.value = cluster;
     const moved = url !== this.current.value.url;
     if (moved || self !== this.current.value.name) this.current.value = { name: self, url };
     if (JSON.stringify(peers) !== JSON.stringify(this.peers.value)) this.peers.value = peers;
