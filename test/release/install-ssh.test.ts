@@ -37,6 +37,8 @@ describe('an installation from a laptop', function () {
       ...env,
       `${home}/skein/bin/skein`,
       ...words,
+      // The machines reach no package mirror.
+      ...(words[0] === 'install' ? ['--no-packages'] : []),
     ];
     return run('nsenter', args, { timeoutMs: 600_000 });
   }

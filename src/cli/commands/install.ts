@@ -27,6 +27,7 @@ import { checkPodRange } from '../../agent/pod-range-check.js';
 interface Flags extends Record<string, unknown> {
   readonly withDocker?: boolean;
   readonly packagesOnly?: boolean;
+  readonly packages?: boolean;
   readonly image?: readonly string[];
   readonly start: boolean;
   readonly join?: string;
@@ -58,22 +59,24 @@ export function configure(command: Command, context: CliContext): void {
       '--release <file...>',
       'With --ssh: archives or a version to install (default: from SKEIN_URL, or this program)',
     )
+    .option('--no-packages', 'With --ssh: install no packages, as on a machine without internet access')
     .option('--add-tls-name <name>', "Add a DNS name or an address to those of this machine's certificate")
     .addOption(new Option('--remote').hideHelp())
     .option('--with-docker', 'Also install missing packages, including Docker Engine (Debian, Ubuntu)')
     .option('--packages-only', 'Only install those packages, for running `skein agent` without systemd')
     .option('--image <file...>', 'Load these `docker save` archives first, for a machine without a registry')
     .option('--no-start', 'Do not start the service yet');
-  addSettings(command).action(({ ssh, clusterName, release, ...flags }: Flags) => {
+  addSettings(command).action(({ ssh, clusterName, release, packages = true, ...flags }: Flags) => {
     if (ssh !== undefined)
-      return installThere({ destination: ssh, clusterName, releases: release ?? [] }, flags, context);
-    if (clusterName !== undefined || release) throw new UsageError('--cluster-name and --release need --ssh');
+      return installThere({ destination: ssh, clusterName, releases: release ?? [], packages }, flags, context);
+    if (clusterName !== undefined || release || !packages)
+      throw new UsageError('--cluster-name, --release and --no-packages need --ssh');
     return installHere(flags, context);
   });
 }
 
 async function installThere(
-  place: Pick<RemoteInstall, 'destination' | 'clusterName' | 'releases'>,
+  place: Pick<RemoteInstall, 'destination' | 'clusterName' | 'releases' | 'packages'>,
   { withDocker: _always, start: _start, addTlsName, ...settings }: Flags,
   context: CliContext,
 ): Promise<void> {

@@ -29,6 +29,8 @@ export interface RemoteInstall {
   readonly destination: string;
   readonly clusterName: string | undefined;
   readonly releases: readonly string[];
+  /** Whether missing packages are installed. */
+  readonly packages: boolean;
   /** For `skein install` on the machine. */
   readonly flags: readonly string[];
   readonly isWitness: boolean;
@@ -73,7 +75,12 @@ export async function installOverSsh(request: RemoteInstall, context: CliContext
     }
     const host = await ssh.hostName();
     const isName = isIP(host) !== 0 || /^[a-z0-9][a-z0-9.-]*$/.test(host);
-    const flags = ['--with-docker', '--remote', ...(isName ? ['--add-tls-name', host] : []), ...request.flags];
+    const flags = [
+      ...(request.packages ? ['--with-docker'] : []),
+      '--remote',
+      ...(isName ? ['--add-tls-name', host] : []),
+      ...request.flags,
+    ];
     await ssh.show([...asRoot, 'sh', '-c', INSTALL, 'sh', directory, joined?.cluster ?? '', ...flags], hasTerminal);
     if (joined) {
       // This also teaches the client the new peer.
