@@ -32,7 +32,7 @@ export class Ssh {
 
   /** The name or address that the user's configuration makes of the destination. */
   async hostName(): Promise<string> {
-    const { text } = await this.spawn(['-G', '--', this.destination]);
+    const { text } = await this.spawn(['-G', '-T', '--', this.destination]);
     return /^hostname (\S+)/m.exec(text)?.[1] ?? '';
   }
 
