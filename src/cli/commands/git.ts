@@ -7,7 +7,7 @@ import type { CliContext } from '../context.js';
 import { UsageError } from '../failure.js';
 import type { SyncFlags } from '../git/operations.js';
 import type { AddFlags } from '../git/settings.js';
-import { GitSource } from '../git/source.js';
+import { GitSource } from '../../git/source.js';
 
 async function open(name: string, flags: ConnectionFlags, context: CliContext): Promise<GitSource> {
   // The text is not repeated, because it may be an address with a token.
@@ -53,10 +53,10 @@ const addOptions = (command: Command): Command =>
     .option('-y, --yes', 'Trust the first host key, and admit renamed projects, without asking');
 
 async function runner(name: string, flags: { once?: true; afterCrash?: true }, context: CliContext): Promise<void> {
-  if (!flags.once) return (await import('../git/runner/loop.js')).loop(name, context);
+  if (!flags.once) return (await import('../../git/runner/loop.js')).loop(name, context);
   const [{ runOnce }, { ownSource }] = await Promise.all([
-    import('../git/runner/run.js'),
-    import('../git/runner/poll.js'),
+    import('../../git/runner/run.js'),
+    import('../../git/runner/poll.js'),
   ]);
   function onLost(): never {
     context.stderr.write('error: the runner cannot renew its Lease, and stops this run\n');

@@ -23,9 +23,9 @@ import { confirm } from '../service.js';
 import { checkDeployed, Follower, pendingIn } from './follow.js';
 import { checkNamespace, deleteAll, grant, namespacesOf, revoke } from './namespaces.js';
 import { clusterRights, hasClusterRights, POD_SECURITY, runnerObjects } from './objects.js';
-import { parseAddress } from './repository/remote.js';
+import { parseAddress } from '../../git/repository/remote.js';
 import { isSameServer, keysOf, settingsOf, type AddFlags } from './settings.js';
-import { unlessMissing, type GitSource, type Keys } from './source.js';
+import { unlessMissing, type GitSource, type Keys } from '../../git/source.js';
 
 const KEY_WAIT_MS = 10 * 60_000;
 /** Servers ban clients that fail to sign in too often. */

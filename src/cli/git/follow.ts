@@ -8,7 +8,7 @@ import { unless } from '../../compose/deploy/project-client.js';
 import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
 import { printProblems } from '../problems.js';
-import type { GitSource } from './source.js';
+import type { GitSource } from '../../git/source.js';
 
 export const FOLLOW_MS = 400;
 /** How long the runner's pod, or the cluster, may be away. */

@@ -5,7 +5,7 @@ import { REPORT, RUNNER_LABEL, SOURCE_LABEL, type GitSettings } from '../../api/
 import { unless } from '../../compose/deploy/project-client.js';
 import { CliError } from '../failure.js';
 import { POD_SECURITY, previewLimits, projectRights, type Wanted } from './objects.js';
-import { unlessMissing, type GitSource } from './source.js';
+import { unlessMissing, type GitSource } from '../../git/source.js';
 
 /** Marks a slot, which may be emptied and deleted. The value is its own name, so a restored copy of it is none. */
 export const PREVIEW_LABEL = 'git.skein.dev/preview';

@@ -19,7 +19,7 @@ import { confirm } from '../service.js';
 import { checkDeployed, FOLLOW_MS, Follower, hasRunner, pausedError, pendingIn } from './follow.js';
 import { deleteAll, namespacesOf, PREVIEW_LABEL, revoke } from './namespaces.js';
 import { clusterRights, hasClusterRights } from './objects.js';
-import { GitSource } from './source.js';
+import { GitSource } from '../../git/source.js';
 
 interface Listed {
   readonly name: string;

@@ -15,10 +15,10 @@ import type { ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { parseDuration, shortDuration } from '../duration.js';
 import { CliError, systemText, UsageError } from '../failure.js';
-import { isBranchName } from './repository/branches.js';
-import { parseAddress } from './repository/remote.js';
-import { generateDeployKey } from './repository/ssh.js';
-import type { Keys } from './source.js';
+import { isBranchName } from '../../git/repository/branches.js';
+import { parseAddress } from '../../git/repository/remote.js';
+import { generateDeployKey } from '../../git/repository/ssh.js';
+import type { Keys } from '../../git/source.js';
 
 type TextFlag =
   | 'branch'

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { systemClock } from '../../../src/base/clock.js';
-import { listBranches } from '../../../src/cli/git/repository/branches.js';
-import { fetchCommit } from '../../../src/cli/git/repository/fetch.js';
-import type { Remote } from '../../../src/cli/git/repository/remote.js';
-import { generateDeployKey } from '../../../src/cli/git/repository/ssh.js';
-import { TreeFiles } from '../../../src/cli/git/repository/tree.js';
+import { listBranches } from '../../../src/git/repository/branches.js';
+import { fetchCommit } from '../../../src/git/repository/fetch.js';
+import type { Remote } from '../../../src/git/repository/remote.js';
+import { generateDeployKey } from '../../../src/git/repository/ssh.js';
+import { TreeFiles } from '../../../src/git/repository/tree.js';
 import { GitServer, TOKEN, type Clone } from '../../e2e/harness/git-server.js';
 
 describe('fetching from Git', function () {

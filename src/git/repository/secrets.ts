@@ -1,7 +1,7 @@
 /** A commit with its secrets decrypted: dotenv files of SOPS, and each `NAME.age`, which also appears as `NAME`. */
 import { armor, Decrypter, identityToRecipient } from 'age-encryption';
-import { decodeText } from '../../../base/text.js';
-import { MAX_FILE_BYTES } from '../../../compose/read/budget.js';
+import { decodeText } from '../../base/text.js';
+import { MAX_FILE_BYTES } from '../../compose/read/budget.js';
 import { DecryptionError, decryptSops, isSopsFile } from './sops.js';
 import type { Directory, Entry, File } from './tree.js';
 

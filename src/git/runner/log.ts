@@ -1,6 +1,6 @@
 /** The log of one deployment: bounded, printable and without the secrets that the runner knows. */
-import type { GitReport } from '../../../api/skein/git-sources.js';
-import { printable } from '../../../base/printable.js';
+import type { GitReport } from '../../api/skein/git-sources.js';
+import { printable } from '../../base/printable.js';
 import type { Keys } from '../source.js';
 
 export const MAX_LOG_CHARACTERS = 32_768;

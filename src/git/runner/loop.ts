@@ -4,14 +4,14 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { CONFIGMAPS } from '../../../api/resource.js';
-import { SETTINGS, settingsIn, type GitSettings } from '../../../api/skein/git-sources.js';
-import type { Clock } from '../../../base/clock.js';
-import { printable } from '../../../base/printable.js';
-import { sameJson } from '../../../base/same-json.js';
-import { keepAllocatorToItself, restartFrugal, saveMemory } from '../../../platform/host/frugal-memory.js';
-import type { CliContext } from '../../context.js';
-import { describeFailure } from '../../failure.js';
+import { CONFIGMAPS } from '../../api/resource.js';
+import { SETTINGS, settingsIn, type GitSettings } from '../../api/skein/git-sources.js';
+import type { Clock } from '../../base/clock.js';
+import { printable } from '../../base/printable.js';
+import { sameJson } from '../../base/same-json.js';
+import { keepAllocatorToItself, restartFrugal, saveMemory } from '../../platform/host/frugal-memory.js';
+import type { CliContext } from '../../cli/context.js';
+import { describeFailure } from '../../cli/failure.js';
 import type { GitSource } from '../source.js';
 import { hashOf, isDue, ownSource, poll } from './poll.js';
 

@@ -1,22 +1,13 @@
 /** Finds and reads the Compose projects of a commit. They see neither the runner's files nor its environment. Pure. */
 import { createHmac } from 'node:crypto';
 import { posix } from 'node:path';
-import type { GitSettings } from '../../../api/skein/git-sources.js';
-import type { Files } from '../../../compose/files.js';
-import { ComposeError, errorAt, quote } from '../../../compose/problems.js';
-import { NAMES, readProject, type Project } from '../../../compose/read/project.js';
-import {
-  child,
-  entriesOf,
-  itemsOf,
-  mapEntries,
-  plain,
-  textAt,
-  without,
-  type Tree,
-} from '../../../compose/read/tree.js';
-import { translate } from '../../../compose/translate/translate.js';
-import { Warnings } from '../../../compose/warnings.js';
+import type { GitSettings } from '../../api/skein/git-sources.js';
+import type { Files } from '../../compose/files.js';
+import { ComposeError, errorAt, quote } from '../../compose/problems.js';
+import { NAMES, readProject, type Project } from '../../compose/read/project.js';
+import { child, entriesOf, itemsOf, mapEntries, plain, textAt, without, type Tree } from '../../compose/read/tree.js';
+import { translate } from '../../compose/translate/translate.js';
+import { Warnings } from '../../compose/warnings.js';
 import type { Commit } from '../repository/fetch.js';
 import { refused } from '../repository/remote.js';
 import { TreeFiles, type Directory } from '../repository/tree.js';

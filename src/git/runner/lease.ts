@@ -2,10 +2,10 @@
  * Lets one runner of a source write at a time. Only a majority of the peers writes a Lease, so a runner that is cut off
  * stops. A waiter measures the holder's silence on its own clock. A request that is already under way is not recalled.
  */
-import { isAlreadyExists, isConflict } from '../../../api/errors.js';
-import { LEASES } from '../../../api/resource.js';
-import { RUNNER } from '../../../api/skein/git-sources.js';
-import { rfc3339Micro, type Clock } from '../../../base/clock.js';
+import { isAlreadyExists, isConflict } from '../../api/errors.js';
+import { LEASES } from '../../api/resource.js';
+import { RUNNER } from '../../api/skein/git-sources.js';
+import { rfc3339Micro, type Clock } from '../../base/clock.js';
 import type { GitSource } from '../source.js';
 
 const RENEW_MS = 3_000;

@@ -1,14 +1,14 @@
 /** Commits in memory, and the settings of a source that reads them. */
 import { readFileSync } from 'node:fs';
-import { decryptTree } from '../../../../src/cli/git/repository/secrets.js';
-import type { Directory, Entry } from '../../../../src/cli/git/repository/tree.js';
-import { filesOf, inputsOf, readAt } from '../../../../src/cli/git/runner/projects.js';
-import { settingsOf, type AddFlags } from '../../../../src/cli/git/settings.js';
-import { objectsOf, translate } from '../../../../src/compose/translate/translate.js';
+import { decryptTree } from '../../../src/git/repository/secrets.js';
+import type { Directory, Entry } from '../../../src/git/repository/tree.js';
+import { filesOf, inputsOf, readAt } from '../../../src/git/runner/projects.js';
+import { settingsOf, type AddFlags } from '../../../src/cli/git/settings.js';
+import { objectsOf, translate } from '../../../src/compose/translate/translate.js';
 
 /** sops 3.13 and age 1.3 have encrypted these files for `identity`, which protects nothing else. */
 export const fixture = (name: string): string =>
-  readFileSync(new URL(`../../../fixtures/git/${name}`, import.meta.url), 'utf8');
+  readFileSync(new URL(`../../fixtures/git/${name}`, import.meta.url), 'utf8');
 export const ADDRESS = 'https://example.com/team/shop.git';
 
 export type Contents = Readonly<Record<string, string | Entry>>;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { ignoredBy } from '../../../../src/cli/git/runner/dockerignore.js';
-import { slugOf } from '../../../../src/cli/git/runner/preview-project.js';
+import { ignoredBy } from '../../../src/git/runner/dockerignore.js';
+import { slugOf } from '../../../src/git/runner/preview-project.js';
 import { fixture, read, type Contents } from './commit.js';
 
 const web = (keys = '') => ({ 'compose.yaml': `services: {web: {image: web, ${keys}}}` });

@@ -1,6 +1,6 @@
 /** `.dockerignore`, with the rules of Docker's documentation. The patterns are a user's, so RE2 matches them. Pure. */
 import { posix } from 'node:path';
-import { compilePattern } from '../../../api/patterns.js';
+import { compilePattern } from '../../api/patterns.js';
 
 const WILDCARDS = new Map([
   ['**/', '(?:.*/)?'],

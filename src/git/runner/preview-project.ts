@@ -1,6 +1,6 @@
 /** A project as a preview: it has its own host names and empty volumes, publishes no port, and sleeps. Pure. */
-import { SLEEP_AFTER } from '../../../api/skein/sleep.js';
-import type { Project } from '../../../compose/read/project.js';
+import { SLEEP_AFTER } from '../../api/skein/sleep.js';
+import type { Project } from '../../compose/read/project.js';
 import {
   child,
   entriesOf,
@@ -13,8 +13,8 @@ import {
   withFields,
   without,
   type Tree,
-} from '../../../compose/read/tree.js';
-import { objectName, shortHash } from '../../../compose/translate/names.js';
+} from '../../compose/read/tree.js';
+import { objectName, shortHash } from '../../compose/translate/names.js';
 
 const SLEEP = { [SLEEP_AFTER]: '15m' };
 /** A service's name and a branch's share one DNS label. */

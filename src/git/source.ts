@@ -1,7 +1,7 @@
 /** The objects of one source in the cluster, as both the commands and the runner read them. */
-import { isConflict, isNotFound } from '../../api/errors.js';
-import type { KubeObject, Stored } from '../../api/object.js';
-import { CONFIGMAPS, SECRETS, type ResourceRef } from '../../api/resource.js';
+import { isConflict, isNotFound } from '../api/errors.js';
+import type { KubeObject, Stored } from '../api/object.js';
+import { CONFIGMAPS, SECRETS, type ResourceRef } from '../api/resource.js';
 import {
   dataOf,
   KEYS,
@@ -15,9 +15,9 @@ import {
   type GitReport,
   type GitSettings,
   type GitStatus,
-} from '../../api/skein/git-sources.js';
-import { pathOf, withTypeMeta, type HttpClient } from '../../client/http-client.js';
-import { CliError } from '../failure.js';
+} from '../api/skein/git-sources.js';
+import { pathOf, withTypeMeta, type HttpClient } from '../client/http-client.js';
+import { CliError } from '../cli/failure.js';
 
 /** `variables` is a JSON object. */
 type KeyName = 'sshKey' | 'sshPublicKey' | 'ageIdentity' | 'token' | 'statusToken' | 'variables';

@@ -1,11 +1,11 @@
 /** One look at the repository, and whether it calls for a run. Nothing is written. */
 import { readFileSync } from 'node:fs';
-import { shortHash } from '../../../api/skein/compose-names.js';
-import type { GitSettings, GitStatus } from '../../../api/skein/git-sources.js';
-import type { Clock } from '../../../base/clock.js';
-import { HttpClient } from '../../../client/http-client.js';
-import type { CliContext } from '../../context.js';
-import { CliError } from '../../failure.js';
+import { shortHash } from '../../api/skein/compose-names.js';
+import type { GitSettings, GitStatus } from '../../api/skein/git-sources.js';
+import type { Clock } from '../../base/clock.js';
+import { HttpClient } from '../../client/http-client.js';
+import type { CliContext } from '../../cli/context.js';
+import { CliError } from '../../cli/failure.js';
 import { listBranches, type Branches } from '../repository/branches.js';
 import { refused, RepositoryError } from '../repository/remote.js';
 import { GitSource, type Keys } from '../source.js';

@@ -1,13 +1,13 @@
 /** A service's `build` as the options and the context that a builder gets. Pure. */
 import { createHmac } from 'node:crypto';
 import { posix } from 'node:path';
-import { DOCKERFILE, type BuildOptions } from '../../../api/skein/builds.js';
-import { errorText } from '../../../base/log.js';
-import type { TarEntry } from '../../../base/tar.js';
-import { decodeText } from '../../../base/text.js';
-import { ComposeError, errorAt } from '../../../compose/problems.js';
-import { isRemote } from '../../../compose/read/long-forms.js';
-import { child, entriesOf, textAt, textOf, type Tree } from '../../../compose/read/tree.js';
+import { DOCKERFILE, type BuildOptions } from '../../api/skein/builds.js';
+import { errorText } from '../../base/log.js';
+import type { TarEntry } from '../../base/tar.js';
+import { decodeText } from '../../base/text.js';
+import { ComposeError, errorAt } from '../../compose/problems.js';
+import { isRemote } from '../../compose/read/long-forms.js';
+import { child, entriesOf, textAt, textOf, type Tree } from '../../compose/read/tree.js';
 import { contentOf, submoduleError, type Directory, type TreeFiles } from '../repository/tree.js';
 import { ignoredBy } from './dockerignore.js';
 

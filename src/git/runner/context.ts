@@ -1,14 +1,8 @@
 /** What the steps of one run share. */
-import { CONFIGMAPS } from '../../../api/resource.js';
-import {
-  dataOf,
-  STATUS,
-  type GitDeployment,
-  type GitSettings,
-  type GitStatus,
-} from '../../../api/skein/git-sources.js';
-import type { Clock } from '../../../base/clock.js';
-import type { TextSink } from '../../context.js';
+import { CONFIGMAPS } from '../../api/resource.js';
+import { dataOf, STATUS, type GitDeployment, type GitSettings, type GitStatus } from '../../api/skein/git-sources.js';
+import type { Clock } from '../../base/clock.js';
+import type { TextSink } from '../../cli/context.js';
 import type { GitSource, Keys } from '../source.js';
 
 export interface Run {

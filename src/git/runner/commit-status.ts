@@ -1,7 +1,7 @@
 /** Shows a deployment's result beside its commit, at GitHub, GitLab, Gitea or Forgejo. */
-import type { GitDeployment, GitSettings } from '../../../api/skein/git-sources.js';
-import { httpsFetch } from '../../../platform/net/https-fetch.js';
-import { systemText } from '../../failure.js';
+import type { GitDeployment, GitSettings } from '../../api/skein/git-sources.js';
+import { httpsFetch } from '../../platform/net/https-fetch.js';
+import { systemText } from '../../cli/failure.js';
 import { parseAddress } from '../repository/remote.js';
 import type { Run } from './context.js';
 

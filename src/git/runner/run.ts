@@ -1,9 +1,9 @@
 /** One run: it brings the source's projects or previews up to date with the repository. It may end at any point. */
-import { oneLine } from '../../../api/problems/text.js';
-import { objectName } from '../../../api/skein/compose-names.js';
-import { slotsOf, type GitSettings, type GitStatus } from '../../../api/skein/git-sources.js';
-import { sameJson } from '../../../base/same-json.js';
-import type { TextSink } from '../../context.js';
+import { oneLine } from '../../api/problems/text.js';
+import { objectName } from '../../api/skein/compose-names.js';
+import { slotsOf, type GitSettings, type GitStatus } from '../../api/skein/git-sources.js';
+import { sameJson } from '../../base/same-json.js';
+import type { TextSink } from '../../cli/context.js';
 import { fetchCommit } from '../repository/fetch.js';
 import { refused, RepositoryError } from '../repository/remote.js';
 import { decryptTree } from '../repository/secrets.js';

@@ -1,5 +1,5 @@
 /** Recognises the warnings about data in the output of `up` from one commit to the next. Pure. */
-import { shortHash } from '../../../api/skein/compose-names.js';
+import { shortHash } from '../../api/skein/compose-names.js';
 
 const [PREFIX, FURTHER_PLACE] = ['Warning about data: ', '    also '];
 

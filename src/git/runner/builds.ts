@@ -1,27 +1,22 @@
 /** Has the source's node build an image, and pushes that to the cluster's registry. */
 import { Readable } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
-import { ApiError } from '../../../api/errors.js';
-import { CLUSTER_REGISTRY, parseRepository, type Repository } from '../../../api/registry/names.js';
-import { REGISTRY_ROOT } from '../../../api/registry/paths.js';
-import { PODS } from '../../../api/resource.js';
-import {
-  BUILDS_PREFIX,
-  MAX_BUILD_LINE_BYTES,
-  type BuildMessage,
-  type BuildRequest,
-} from '../../../api/skein/builds.js';
-import { objectName } from '../../../api/skein/compose-names.js';
-import type { GitSettings } from '../../../api/skein/git-sources.js';
-import { selfContainer } from '../../../api/skein/self-image.js';
-import type { Pod } from '../../../api/types/core-v1.js';
-import { LeadingLines } from '../../../base/leading-lines.js';
-import { safeSuffix, systemRandom } from '../../../base/random.js';
-import { tarOf } from '../../../base/tar.js';
-import { POLL_MS, ProjectClient } from '../../../compose/deploy/project-client.js';
-import { CliError, systemText } from '../../failure.js';
-import { NoRoomError } from '../../images/archive.js';
-import { pushImage } from '../../images/push.js';
+import { ApiError } from '../../api/errors.js';
+import { CLUSTER_REGISTRY, parseRepository, type Repository } from '../../api/registry/names.js';
+import { REGISTRY_ROOT } from '../../api/registry/paths.js';
+import { PODS } from '../../api/resource.js';
+import { BUILDS_PREFIX, MAX_BUILD_LINE_BYTES, type BuildMessage, type BuildRequest } from '../../api/skein/builds.js';
+import { objectName } from '../../api/skein/compose-names.js';
+import type { GitSettings } from '../../api/skein/git-sources.js';
+import { selfContainer } from '../../api/skein/self-image.js';
+import type { Pod } from '../../api/types/core-v1.js';
+import { LeadingLines } from '../../base/leading-lines.js';
+import { safeSuffix, systemRandom } from '../../base/random.js';
+import { tarOf } from '../../base/tar.js';
+import { POLL_MS, ProjectClient } from '../../compose/deploy/project-client.js';
+import { CliError, systemText } from '../../cli/failure.js';
+import { NoRoomError } from '../../cli/images/archive.js';
+import { pushImage } from '../../cli/images/push.js';
 import { unlessMissing } from '../source.js';
 import type { BuildPlan } from './build-plan.js';
 import type { Run } from './context.js';

@@ -1,7 +1,7 @@
 /** A commit's files as a file system that contains nothing else. Pure. */
 import { posix } from 'node:path';
-import type { FileFacts, Files } from '../../../compose/files.js';
-import { ComposeError, quote } from '../../../compose/problems.js';
+import type { FileFacts, Files } from '../../compose/files.js';
+import { ComposeError, quote } from '../../compose/problems.js';
 
 export interface Directory {
   readonly kind: 'directory';

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
-import { trusting } from '../../../base/ca-bundle.js';
+import { trusting } from '../../base/ca-bundle.js';
 import {
   collect,
   MAX_LISTING_BYTES,

@@ -2,11 +2,11 @@
  * Pod Security refuses pods, but not their workloads, so `up` would stop a service before it learns that the new one
  * cannot start. This asks the API server beforehand.
  */
-import { ApiError } from '../../../api/errors.js';
-import { templateOf } from '../../../compose/deploy/changes.js';
-import { refuse } from '../../../compose/deploy/environment.js';
-import type { ProjectClient } from '../../../compose/deploy/project-client.js';
-import type { Translation } from '../../../compose/translate/translate.js';
+import { ApiError } from '../../api/errors.js';
+import { templateOf } from '../../compose/deploy/changes.js';
+import { refuse } from '../../compose/deploy/environment.js';
+import type { ProjectClient } from '../../compose/deploy/project-client.js';
+import type { Translation } from '../../compose/translate/translate.js';
 
 export async function checkPodSecurity(
   client: ProjectClient,

@@ -1,5 +1,5 @@
 /** Where a repository is, and what its two transports have in common (gitprotocol-pack, version 0). */
-import { CliError, UsageError } from '../../failure.js';
+import { CliError, UsageError } from '../../cli/failure.js';
 
 export const MAX_PACK_BYTES = 100 * 2 ** 20;
 export const MAX_LISTING_BYTES = 8 * 2 ** 20;

@@ -1,8 +1,8 @@
 /** The fixed namespaces in which previews run. */
-import type { Stored } from '../../../api/object.js';
-import * as resources from '../../../api/resource.js';
-import { SOURCE_LABEL, type GitDeployment } from '../../../api/skein/git-sources.js';
-import { ProjectClient } from '../../../compose/deploy/project-client.js';
+import type { Stored } from '../../api/object.js';
+import * as resources from '../../api/resource.js';
+import { SOURCE_LABEL, type GitDeployment } from '../../api/skein/git-sources.js';
+import { ProjectClient } from '../../compose/deploy/project-client.js';
 import type { Run } from './context.js';
 
 /** Notes which previews have lost their branch, and marks those that have lacked it for `keepMs`. Pure. */

@@ -1,6 +1,6 @@
 /** Connects to a repository, and lists its branches. An idle runner loads no more of Git than this. */
-import type { Clock } from '../../../base/clock.js';
-import { systemText } from '../../failure.js';
+import type { Clock } from '../../base/clock.js';
+import { systemText } from '../../cli/failure.js';
 import { notGit, packets, parseAddress, refused, RepositoryError, type Remote, type UploadPack } from './remote.js';
 
 const LISTING_MS = 30_000;
