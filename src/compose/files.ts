@@ -16,4 +16,6 @@ export interface Files {
   /** Reads at most `maxBytes` of the file. */
   read(path: string, maxBytes: number): Uint8Array;
   list(path: string): readonly string[];
+  /** Whether no part of the file may appear in a message. */
+  isSecret?(path: string): boolean;
 }

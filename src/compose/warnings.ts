@@ -6,6 +6,13 @@ const MAX_PLACES = 8;
 /** Further places are shown for keys that would not be named otherwise. */
 const MAX_KEYS = 100;
 
+/** Data may be lost, or not be where the user expects it. */
+export interface DataWarning {
+  /** It begins with the first place that it is about. */
+  readonly text: string;
+  readonly furtherPlaces: readonly string[];
+}
+
 interface Group {
   readonly isAboutData: boolean;
   readonly text: string;
@@ -23,6 +30,13 @@ function placesToShow(places: readonly string[]): string[] {
   });
 }
 
+function summaryOf({ text, places }: Group): DataWarning {
+  const [first, ...others] = places;
+  const shown = placesToShow([...places]).slice(1);
+  const more = others.length > shown.length ? [`${others.length - shown.length} more`] : [];
+  return { text: `${first}: ${text}`, furtherPlaces: [...shown, ...more] };
+}
+
 export class Warnings {
   private readonly groups = new Map<string, Group>();
 
@@ -33,16 +47,18 @@ export class Warnings {
     group.places.add(located(at, key ?? '').replace(/: $/, ''));
   };
 
+  aboutData(): DataWarning[] {
+    return [...this.groups.values()].filter(({ isAboutData }) => isAboutData).map(summaryOf);
+  }
+
   /** Lines may contain the user's control characters. */
   lines(): string[] {
     const all = [...this.groups.values()].toSorted((a, b) => Number(b.isAboutData) - Number(a.isAboutData));
-    const lines = all.slice(0, MAX_GROUPS).flatMap(({ isAboutData, text, places }) => {
-      const [first, ...others] = places;
-      const shown = placesToShow([...places]).slice(1);
-      const more = others.length > shown.length ? [`${others.length - shown.length} more`] : [];
+    const lines = all.slice(0, MAX_GROUPS).flatMap((group) => {
+      const { text, furtherPlaces } = summaryOf(group);
       return [
-        `Warning${isAboutData ? ' about data' : ''}: ${first}: ${text}`,
-        ...[...shown, ...more].map((place) => `    also ${place}`),
+        `Warning${group.isAboutData ? ' about data' : ''}: ${text}`,
+        ...furtherPlaces.map((place) => `    also ${place}`),
       ];
     });
     return all.length > MAX_GROUPS ? [...lines, `Warning: ${all.length - MAX_GROUPS} more are not shown`] : lines;

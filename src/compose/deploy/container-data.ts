@@ -61,9 +61,11 @@ export async function withTrashNodes(session: Session, observed: Observed): Prom
   return { ...observed, trashNodes: new Set([...byNode.keys()].filter((node) => answers.get(node)?.keepsVolumes)) };
 }
 
-export const trashText = ({ service, paths }: Loss): string =>
-  `Warning about data: ${service}: what it wrote to ${paths?.join(', ') ?? UNKNOWN_PATHS} is in no volume, so its next container starts empty; ` +
+export const trashNotice = ({ service, paths }: Loss): string =>
+  `${service}: what it wrote to ${paths?.join(', ') ?? UNKNOWN_PATHS} is in no volume, so its next container starts empty; ` +
   'the data goes to the trash, see skein volume trash list';
+
+export const trashText = (loss: Loss): string => `Warning about data: ${trashNotice(loss)}`;
 
 const isEarlier = ({ metadata }: KubeObject) => metadata.annotations?.[IMAGES_ANNOTATION] === undefined;
 const runs = ({ image = '' }: Container, reference: string) => image === reference || image.startsWith(`${reference}@`);

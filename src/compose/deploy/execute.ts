@@ -17,7 +17,10 @@ import type { Session } from './session.js';
 import { planUndo } from './undo-plan.js';
 import { hasVersions } from './versions.js';
 
-/** Throws the refusals, or prints the warnings. A dry run reads no image, so it cannot tell what containers hold. */
+/**
+ * Throws the refusals, or prints the warnings and returns what containers will lose. A dry run reads no image, so it
+ * cannot tell what they hold.
+ */
 export async function check(session: Session, plan: Plan, observed: Observed, intent: Intent, isDryRun = false) {
   const mayLose = isDryRun || intent.discardContainerData || intent.volumes;
   const losses = mayLose ? [] : await lossesOf(session.client, endedBy(plan), intent.whole?.services ?? [], session);
@@ -31,8 +34,9 @@ export async function check(session: Session, plan: Plan, observed: Observed, in
   const moved = operationsOf(plan).flatMap((one) =>
     one.type === 'restore-claim' ? [serviceOf(one.move.workload)] : [],
   );
-  const trashed = losses.filter(({ service }) => !moved.includes(service)).map(trashText);
-  for (const line of [...trashed, ...plan.warnings]) session.report.warning(`${printable(line)}\n`);
+  const trashed = losses.filter(({ service }) => !moved.includes(service));
+  for (const line of [...trashed.map(trashText), ...plan.warnings]) session.report.warning(`${printable(line)}\n`);
+  return trashed;
 }
 
 /** Workloads without an origin are of a release that recorded no versions, so they may well have run. */

@@ -5,6 +5,7 @@
 import type { KubeObject } from '../../api/object.js';
 import { isNetworkLabel } from '../../api/skein/compose-networks.js';
 import { annotatedList } from '../../api/skein/docker-annotations.js';
+import { machineAccessOf } from '../../api/skein/machine-access.js';
 import type { ConfigMap } from '../../api/types/core-v1.js';
 import type { Ingress } from '../../api/types/networking-v1.js';
 import { EXPOSURE_ANNOTATION, NEW_PROJECT, type Exposure } from '../translate/exposure.js';
@@ -78,7 +79,8 @@ export async function readExposure(client: ProjectClient, existing: readonly Kub
       if (isNetworkLabel(key))
         members.set(key, (members.get(key) ?? new Map<string, string>()).set(metadata.name, value));
   }
-  return { ...NEW_PROJECT, ...choices, mayJoin, members };
+  const access = machineAccessOf(namespaces.find(({ metadata }) => metadata.name === client.namespace)?.metadata);
+  return { ...NEW_PROJECT, ...choices, mayJoin, members, access };
 }
 
 export const chosenExposure = (

@@ -16,6 +16,8 @@ const condition = z.enum(['service_started', 'service_healthy', 'service_complet
 const originSchema = z.object({
   directory: z.string(),
   paths: z.array(z.string()).optional(),
+  /** On a workload that `skein git` has deployed. */
+  commit: z.string().optional(),
   /** The hash of what the files say about a workload's services. */
   definition: z.string().optional(),
   /** By the names of the services' objects. */
@@ -69,14 +71,14 @@ function outsideStorageOf(service: Tree, { model, directory }: Project): unknown
 }
 
 export function withOrigins(translation: Translation, project: Project): Translation {
-  const { model, directory, paths } = project;
+  const { model, directory, paths, commit } = project;
   const services = translation.services.map((one) => {
     const written = one.images.flatMap(({ service }) => child(child(model, 'services'), service) ?? []);
     const definition = shortHash(
       written.flatMap((tree) => [canonical(UNHASHED.reduce(without, tree)), ...outsideStorageOf(tree, project)]),
     );
     const dependencies = one.dependencies.map((other) => ({ ...other, service: objectName(other.service) }));
-    const origin = { directory, paths: [...paths], definition, dependencies, mustFinish: one.mustFinish };
+    const origin = { directory, paths: [...paths], commit, definition, dependencies, mustFinish: one.mustFinish };
     return { ...one, workload: withOrigin(one.workload, origin) };
   });
   const claims = translation.claims.map((one) => ({ ...one, object: withOrigin(one.object, { directory }) }));

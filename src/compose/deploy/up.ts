@@ -11,11 +11,19 @@ import type { ClaimPlan } from '../translate/claims.js';
 import { dataNames } from '../translate/data-names.js';
 import { objectName, ORIGIN_ANNOTATION } from '../translate/names.js';
 import type { ServicePlan, Translation } from '../translate/translate.js';
-import type { Warnings } from '../warnings.js';
+import type { DataWarning, Warnings } from '../warnings.js';
 import { admissions, isPolicy } from './admission.js';
 import { changesText, containersOf, hasCompleted, planChanges, serviceOf } from './changes.js';
 import { missingClaimText, unmetNeeds } from './checks.js';
-import { heldServices, heldText, reachesTrash, trashText, withoutHeld, withTrashNodes } from './container-data.js';
+import {
+  heldServices,
+  heldText,
+  trashNotice,
+  reachesTrash,
+  trashText,
+  withoutHeld,
+  withTrashNodes,
+} from './container-data.js';
 import { claimsAfter, findMoves, withMoves } from './data-moves.js';
 import { editsOf, withDeployedJob } from './edits.js';
 import { refuse } from './environment.js';
@@ -65,7 +73,7 @@ export interface UpRequest {
   /** Names what Docker on the user's machine has in place of these new claims. */
   readonly dockerData?: (claims: readonly ClaimPlan[]) => Promise<string[]>;
   /** Runs after the warnings have been reported, and before the first change, which it prevents by rejecting. */
-  readonly approve?: () => Promise<void>;
+  readonly approve?: (warnings: readonly DataWarning[]) => Promise<void>;
 }
 
 const deployedAs = ({ workload }: ServicePlan, existing: readonly Stored[]) =>
@@ -212,13 +220,14 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
   const needed = neededIn(whole, request);
   const leftOut = wantedIn(whole, request).filter((one) => !needed.includes(one));
   const stopped = needed.flatMap((one) => (chosen.includes(one) ? [] : deployedAs(one, existing))).filter(isSuspended);
+  const losses = trashed.map(({ service, paths }) => ({ service: service.name, paths }));
   const plan: Plan = {
     ...update,
     before: [...external.flatMap((one) => annotation(one, ORIGIN_ANNOTATION, mark)), ...update.before],
     steps: [...planStart({ workloads: stopped, named: [] }, []).steps, ...update.steps],
     after: [...staying.flatMap((one) => annotation(one, PULLED, null)), ...update.after],
     warnings: [
-      ...trashed.map(({ service, paths }) => trashText({ service: service.name, paths })),
+      ...losses.map(trashText),
       ...foreign.map(orphanText),
       ...leftOut.map((one) => `Warning: ${leftOutText(one)}`),
       ...update.warnings,
@@ -226,13 +235,13 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
   };
   // The earlier version would come back without the data that was moved.
   const undo = moves.length > 0 ? 'never' : request.undo;
-  return { plan: withMoves(plan, moves), whole, translation, changes, policies, rerun: recreated, undo };
+  return { plan: withMoves(plan, moves), whole, translation, changes, policies, rerun: recreated, undo, losses };
 }
 
 /** Plans and executes with images that are resolved. The caller has the lock. Resolves with the whole translation. */
 export async function deploy(session: Session, source: Source, request: UpRequest, observed: Observed, images: Images) {
   const { client, report } = session;
-  const { plan, whole, translation, changes, policies, rerun, undo } = await planUp(
+  const { plan, whole, translation, changes, policies, rerun, undo, losses } = await planUp(
     session,
     source,
     request,
@@ -248,11 +257,12 @@ export async function deploy(session: Session, source: Source, request: UpReques
   };
   const general = observed.existing.some(isWorkload) ? [] : generalDifferences(whole);
   const warnings = [...request.warnings.lines(), ...general, ...plan.warnings];
-  await check(session, { ...plan, warnings }, observed, intent, request.isDryRun);
+  const checked = await check(session, { ...plan, warnings }, observed, intent, request.isDryRun);
   const recreated = plan.steps.flatMap(({ start, workload }) => (start === 'restarted' ? [workload] : []));
   report.progress(changesText(changes, observed.existing, recreated));
   if (request.isDryRun) return whole;
-  await request.approve?.();
+  const lost = [...checked, ...losses].map((one) => ({ text: trashNotice(one), furtherPlaces: [] }));
+  await request.approve?.([...lost, ...request.warnings.aboutData()]);
   await execute(session, plan, observed, undo);
   await recordVersion(client, translation.services, session, { rewritten: policies });
   return whole;

@@ -12,7 +12,12 @@ export interface Scope {
   readonly lookup: Lookup;
   readonly warn: Warn;
   readonly budget: Budget;
+  /** What looks like a variable may be the rest of a password, so messages do not name it. */
+  readonly isSecret?: boolean;
 }
+
+const UNSET_IN_SECRET =
+  'a $ in this value begins a variable that is not set; put the value in single quotes to keep it';
 
 const nameAt = (text: string, start: number): string => {
   const name = /[A-Za-z_]\w*/y;
@@ -34,9 +39,10 @@ function closingBrace(text: string, start: number): number {
   return last;
 }
 
-function valueOf(name: string, at: Place, { lookup, warn }: Scope): string {
+function valueOf(name: string, at: Place, { lookup, warn, isSecret }: Scope): string {
   const value = lookup(name);
-  if (value === undefined) warn(at, `the variable ${name} is not set; it becomes an empty string`);
+  if (value === undefined)
+    warn(at, isSecret ? UNSET_IN_SECRET : `the variable ${name} is not set; it becomes an empty string`);
   return value ?? '';
 }
 
@@ -53,6 +59,7 @@ function braced(body: string, at: Place, scope: Scope, depth: number): string {
   if (operator.endsWith('+')) return isSet ? operand() : '';
   if (isSet) return value;
   if (operator.endsWith('-')) return operand();
+  if (scope.isSecret) throw errorAt(at, UNSET_IN_SECRET);
   const why = operand();
   throw errorAt(at, `the required variable ${name} has no value${why && `: ${why}`}`);
 }

@@ -19,6 +19,8 @@ export interface ProjectOptions {
   readonly profiles?: readonly string[] | undefined;
   readonly name?: string | undefined;
   readonly directory?: string | undefined;
+  /** What to do about an `env_file` that does not exist. */
+  readonly envFileAdvice?: string;
 }
 
 export interface Project {
@@ -31,6 +33,8 @@ export interface Project {
   /** Services of profiles that are not enabled. */
   readonly disabled: Entries;
   readonly lookup: Lookup;
+  /** Present if the files are those of a commit: no container wrote them, and nothing else is around them. */
+  readonly commit?: string;
 }
 
 export const NAMES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
@@ -89,7 +93,7 @@ function projectName(given: string | undefined, fallback: string): string {
   );
 }
 
-function withEnvFiles(service: Tree, lookup: Lookup, sources: Sources): Tree {
+function withEnvFiles(service: Tree, lookup: Lookup, sources: Sources, advice: string | undefined): Tree {
   const files = itemsOf(child(service, 'env_file'), 'env_file').flatMap((item) => {
     const [path, format] = [textAt(item, 'path'), textAt(item, 'format')];
     const other = [...entriesOf(item, 'env_file').keys()].find((key) => !['path', 'required', 'format'].includes(key));
@@ -101,6 +105,8 @@ function withEnvFiles(service: Tree, lookup: Lookup, sources: Sources): Tree {
   });
   const at = files[0]?.from;
   if (!at) return without(service, 'env_file');
+  const missing = advice && files.find(({ path }) => !sources.isFile(path));
+  if (missing) throw errorAt(missing.from, `${sources.shown(missing.path)} does not exist; ${advice}`);
   const own = entriesOf(child(service, 'environment'), 'environment');
   const inScope = (name: string) => {
     const value = own.get(name)?.value;
@@ -154,11 +160,13 @@ export function readProject(options: ProjectOptions, files: Files, warn: Warn): 
   const model = readModel(documents, { sources, homeDir: options.homeDir, directory, lookup, parents: [] });
 
   const profiles = options.profiles ?? (lookup('COMPOSE_PROFILES') ?? '').split(',').map((one) => one.trim());
+  const resolved = (service: Tree) =>
+    withLabelFiles(withEnvFiles(withoutBlanks(service), lookup, sources, options.envFileAdvice), sources);
   const [enabled, disabled] = [new Map<string, Tree>(), new Map<string, Tree>()];
   for (const [key, service] of entriesOf(child(model, 'services'), 'services')) {
     const own = itemsOf(child(service, 'profiles'), 'profiles').map((item) => textOf(item, 'a profile'));
     const isEnabled = own.length === 0 || profiles.includes('*') || own.some((one) => profiles.includes(one));
-    if (isEnabled) enabled.set(key, withLabelFiles(withEnvFiles(withoutBlanks(service), lookup, sources), sources));
+    if (isEnabled) enabled.set(key, resolved(service));
     else disabled.set(key, service);
   }
   const services = { at: child(model, 'services')?.at ?? model.at, value: enabled };

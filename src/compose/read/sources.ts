@@ -6,6 +6,7 @@ import { errorAt, type Place, type Warn } from '../problems.js';
 import { Budget, MAX_FILE_BYTES } from './budget.js';
 import { readEnvFile, readRawEnvFile } from './env-file.js';
 import type { Lookup, Scope } from './interpolation.js';
+import { ciphertextWarning, sopsFormatOf } from './sops-format.js';
 import type { Tree } from './tree.js';
 import { readYaml } from './yaml-tree.js';
 
@@ -45,8 +46,11 @@ export class Sources {
     const scope = this.scope((name) => lookup(name) ?? found.get(name));
     for (const { path, from, isRaw } of files) {
       const text = this.text(path, from);
-      const read = isRaw ? readRawEnvFile(text, scope) : readEnvFile(text, this.shown(path), scope);
-      this.budget.spend('values', read.size, { file: this.shown(path), line: 0 });
+      const shown = this.shown(path);
+      const own = { ...scope, isSecret: this.files.isSecret?.(path) === true };
+      if (sopsFormatOf(Buffer.from(text))) this.warn(from ?? { file: shown, line: 0 }, ciphertextWarning(shown));
+      const read = isRaw ? readRawEnvFile(text, own) : readEnvFile(text, shown, own);
+      this.budget.spend('values', read.size, { file: shown, line: 0 });
       for (const [name, value] of read) found.set(name, value);
     }
     return found;

@@ -201,7 +201,7 @@ function copiedMount(draft: Draft, mount: Field, directories: ProjectDirectories
     ? files
     : files.filter((one) => posix.basename(one.path) !== DIRECTORY_MARK);
   if (copied.length < files.length) mount.warn('the copy gets empty directories and their modes only after skein down');
-  const source = projectedFiles(draft, copied, files.some(isPrivate));
+  const source = projectedFiles(draft, copied, files.some(isPrivate), placement.readOnly === true);
   draft.annotate(
     COPIED_VOLUMES,
     attach(draft, source, { ...placement, ...present({ subPath: isFile ? name : undefined }) }),
@@ -213,6 +213,17 @@ function attachLocation(draft: Draft, origin: string, location: Location, placem
   draft.context.claims.use(claimName, origin, draft.key, options);
   noteOwner(draft.context, claimName, location.root, subPath);
   attach(draft, { persistentVolumeClaim: { claimName } }, { ...placement, ...present({ subPath }) });
+}
+
+/** A file in Git is never data that a container wrote, so it was meant to arrive. */
+function warnOfCommittedFiles(context: Context, mount: Field, directories: ProjectDirectories, claim: string): void {
+  const path = mount.get('source').required();
+  const kind = context.files.stat(path)?.kind;
+  if (kind === undefined || (kind === 'directory' && skeletonOf(context, path))) return;
+  mount.warnOfData(
+    `what Git has at ${directories.shown(path)} does not arrive, because the volume ${claim} is mounted in its place; ` +
+      'move those files to another directory, and mount that with :ro',
+  );
 }
 
 export function bindMount(draft: Draft, mount: Field, directories: ProjectDirectories, placement: Placement): void {
@@ -248,7 +259,8 @@ export function bindMount(draft: Draft, mount: Field, directories: ProjectDirect
         'to exchange files with this machine, mount a path outside the project',
     );
   }
-  if (!subPath && context.claims.existing.has(claimName) && directories.hasLateFiles(path))
+  if (context.project.commit) warnOfCommittedFiles(context, mount, directories, claimName);
+  else if (!subPath && context.claims.existing.has(claimName) && directories.hasLateFiles(path))
     mount.warnOfData(
       `${directories.shown(path)} is not mounted, because it was missing or empty before and became the volume ${claimName}; ` +
         `to use it instead, run skein down, skein delete pvc ${claimName} -n ${context.namespace}, and skein up`,

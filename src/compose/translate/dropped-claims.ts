@@ -15,7 +15,8 @@ const serviceOf = ({ metadata }: KubeObject) => metadata.labels?.[SERVICE_LABEL]
 /** Two directories of the same name are one project, and an `up` in one leaves the objects of the other alone. */
 function isFromElsewhere({ metadata }: KubeObject, { project }: Context): boolean {
   const origin = parseNote(metadata.annotations?.[ORIGIN_ANNOTATION]);
-  return isRecord(origin) && origin['directory'] !== project.directory;
+  // A commit replaces all services, wherever they came from.
+  return !project.commit && isRecord(origin) && origin['directory'] !== project.directory;
 }
 
 export function warnOfDroppedClaims(context: Context, workloads: readonly KubeObject[]): void {

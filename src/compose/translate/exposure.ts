@@ -1,4 +1,5 @@
 /** Who may reach a project, as far as its files do not say: the user's choices, and the cluster's shared networks. */
+import type { MachineAccess } from '../../api/skein/machine-access.js';
 
 /** On a Service: its project's choices for later runs, as a list of `isolated`, `open`, `ingress` and `kept`. */
 export const EXPOSURE_ANNOTATION = 'compose.skein.dev/exposure';
@@ -20,6 +21,8 @@ export interface Exposure {
   readonly mayJoin: boolean;
   /** By a network's label, the namespaces that have it, each with its value. Undefined without a cluster. */
   readonly members?: ReadonlyMap<string, ReadonlyMap<string, string>> | undefined;
+  /** What the namespace may use of the machines despite its level of Pod Security. */
+  readonly access?: MachineAccess;
 }
 
 export const NEW_PROJECT: Exposure = {

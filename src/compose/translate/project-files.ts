@@ -4,8 +4,10 @@ import { posix } from 'node:path';
 import { isRecord } from '../../base/is-record.js';
 import { compareText } from '../../base/text-order.js';
 import { DIRECTORY_MARK, FILE_PART } from '../../api/skein/docker-annotations.js';
+import type { Deployment } from '../../api/types/apps-v1.js';
 import type { KeyToPath, Volume, VolumeProjection } from '../../api/types/core-v1.js';
 import { MAX_DEPTH } from '../read/budget.js';
+import { ciphertextWarning, sopsFormatOf } from '../read/sops-format.js';
 import type { Context, Draft } from './draft.js';
 import type { Field } from './field.js';
 import { EMPTY_DIRECTORIES_ANNOTATION, SERVICE_LABEL } from './names.js';
@@ -24,7 +26,7 @@ export interface ProjectFile {
   readonly mode: number;
 }
 
-export function readContent({ files, room }: Context, path: string, field: Field): Buffer {
+export function readContent({ files, room, project }: Context, path: string, field: Field): Buffer {
   const kind = files.stat(path)?.kind;
   if (kind !== 'file') throw field.error(`${path} ${kind ? 'is not a regular file' : 'does not exist'}`);
   // A read takes as much memory as it may return.
@@ -33,6 +35,7 @@ export function readContent({ files, room }: Context, path: string, field: Field
   if (content.length > room.bytes)
     throw field.error(`with ${path} the project mounts more than 16 MiB of files; ${TOO_MUCH}`);
   room.bytes -= content.length;
+  if (!project.commit && sopsFormatOf(content)) field.warn(ciphertextWarning(posix.relative(project.directory, path)));
   return content;
 }
 
@@ -129,11 +132,32 @@ function inChunks(files: readonly ProjectFile[]): ProjectFile[][] {
   return chunks;
 }
 
-export function projectedFiles(draft: Draft, files: readonly ProjectFile[], isPrivate: boolean): Omit<Volume, 'name'> {
+/** The umask of a checkout decides these bits, and Git does not keep them. */
+const WRITABLE_BY_OTHERS = 0o022;
+
+/** The deployed items of an object, if they differ from these only in who else may write. */
+function deployedItems({ context }: Draft, name: string, items: KeyToPath[]): KeyToPath[] | undefined {
+  const essence = (all: readonly KeyToPath[] = []) =>
+    JSON.stringify(all.map(({ key, path, mode = 0 }) => [key, path, mode & ~WRITABLE_BY_OTHERS]));
+  const deployed = (context.options.existing ?? [])
+    .flatMap((one) => (one as Deployment).spec?.template?.spec?.volumes ?? [])
+    .flatMap(({ projected }) => projected?.sources ?? [])
+    .flatMap(({ secret, configMap }) => secret ?? configMap ?? [])
+    .find((one) => one.name === name && essence(one.items) === essence(items));
+  return deployed && items.map((item, index) => ({ ...item, mode: deployed.items?.[index]?.mode ?? 0 }));
+}
+
+/** With `keepsModes`, for files that nobody can write to, another checkout of the same files is no change. */
+export function projectedFiles(
+  draft: Draft,
+  files: readonly ProjectFile[],
+  isPrivate: boolean,
+  keepsModes = false,
+): Omit<Volume, 'name'> {
   const isSecret = isPrivate || draft.context.options.filesAreSecret === true;
   const sources = inChunks(files.flatMap(partsOf)).map((chunk): VolumeProjection => {
     const content: { data?: Record<string, string>; binaryData?: Record<string, string> } = {};
-    const items = chunk.map(({ path, content: bytes, mode }, index): KeyToPath => {
+    const own = chunk.map(({ path, content: bytes, mode }, index): KeyToPath => {
       const key = `${index}-${posix
         .basename(path)
         .replaceAll(/[^\w.-]/g, '_')
@@ -144,6 +168,7 @@ export function projectedFiles(draft: Draft, files: readonly ProjectFile[], isPr
       return { key, path, mode };
     });
     const name = draft.addData(isSecret ? 'Secret' : 'ConfigMap', 'files', content);
+    const items = (keepsModes && deployedItems(draft, name, own)) || own;
     return isSecret ? { secret: { name, items } } : { configMap: { name, items } };
   });
   return { projected: { sources } };

@@ -36,9 +36,10 @@ export function warnOfSharedDirectory({ project, claims }: Context, mount: Field
 
 /**
  * Two directories of the same name are one project, but in Docker each has its own `./data`. A directory that is not on
- * this machine has more likely been moved or checked out again.
+ * this machine has more likely been moved or checked out again, and a commit sees no machine.
  */
 export function warnOfOtherDirectory({ project, claims, files }: Context, mount: Field, claim: string): void {
+  if (project.commit) return;
   const origin = parseNote(claims.withData.get(claim)?.metadata.annotations?.[ORIGIN_ANNOTATION]);
   const directory = isRecord(origin) ? origin['directory'] : undefined;
   if (typeof directory !== 'string' || directory === project.directory) return;

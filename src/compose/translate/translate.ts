@@ -7,6 +7,7 @@ import type { Files } from '../files.js';
 import { ComposeError, errorAt, quote, type Warn } from '../problems.js';
 import type { Project } from '../read/project.js';
 import { child, entriesOf, textAt, type Tree } from '../read/tree.js';
+import { mountThroughAllowedPaths } from './allowed-paths.js';
 import { ProjectDirectories } from './binds.js';
 import { buildOf, type Build } from './builds.js';
 import { Claims, DEFAULT_STORAGE_CLASS, type ClaimPlan } from './claims.js';
@@ -263,6 +264,7 @@ export function translate(project: Project, files: Files, options: TranslateOpti
   const pods = new Map(owners.map(({ draft }) => [draft.key, draft]));
   for (const draft of pods.values()) joinGuests(draft, dependencies);
   for (const draft of pods.values()) addOwners(draft);
+  for (const draft of pods.values()) mountThroughAllowedPaths(draft);
   const homes = place([...pods.values()], context);
   const between = podDependencies(
     all.map(({ draft }) => draft),

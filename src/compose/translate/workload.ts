@@ -2,6 +2,8 @@
 import { MAX_RESTARTS, RESTART } from '../../api/skein/docker-annotations.js';
 import { qualifiedName } from '../../api/names.js';
 import type { KubeObject } from '../../api/object.js';
+import type { Deployment } from '../../api/types/apps-v1.js';
+import type { PodSpec } from '../../api/types/core-v1.js';
 import type { Draft } from './draft.js';
 import type { Field } from './field.js';
 import { imageRecord } from './images.js';
@@ -50,8 +52,30 @@ const isSingleton = (draft: Draft) =>
   draft.run.replicas <= 1 &&
   [draft, ...draft.guests].every(({ run, container }) => !run.isServer && !container.startupProbe);
 
+function withoutPreference({ affinity, ...pod }: PodSpec): PodSpec {
+  const required = affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution;
+  if (!required) return pod;
+  return { ...pod, affinity: { nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: required } } };
+}
+
+/**
+ * A preference for a machine is never the only reason to replace a pod. A user who may not list the nodes has none to
+ * give until the first pod runs.
+ */
+function templateOf({ pod, labels, podLabels, context }: Draft, annotations: Record<string, string>) {
+  const versionOf = (spec: PodSpec) => shortHash([annotations, spec, ...Object.keys(podLabels).sort()]);
+  const plain = withoutPreference(pod);
+  const plainVersion = versionOf(plain);
+  const isDeployed = context.options.existing?.some(
+    (one) => (one as Deployment).spec?.template?.metadata?.annotations?.[VERSION_ANNOTATION] === plainVersion,
+  );
+  const spec = isDeployed ? plain : pod;
+  const version = { [VERSION_ANNOTATION]: versionOf(spec) };
+  return { metadata: { labels: { ...labels, ...podLabels }, annotations: { ...annotations, ...version } }, spec };
+}
+
 export function workloadOf(draft: Draft): Workload {
-  const { service, pod, labels, name } = draft;
+  const { service, labels, name } = draft;
   const { mode, replicas, when, attempts, isJob, mustFinish } = draft.run;
   const deploy = service.get('deploy');
   const members = [draft, ...draft.guests];
@@ -63,12 +87,7 @@ export function workloadOf(draft: Draft): Workload {
   const maxRestarts = when === 'no' ? 0 : attempts;
   const isLimited = mayFinish && when !== undefined && maxRestarts !== undefined;
   if (isLimited && !isJob) draft.podAnnotations[MAX_RESTARTS] = String(maxRestarts);
-  const annotations = { ...annotationsOf(...written), ...draft.podAnnotations };
-  const version = { [VERSION_ANNOTATION]: shortHash([annotations, pod, ...Object.keys(draft.podLabels).sort()]) };
-  const template = {
-    metadata: { labels: { ...labels, ...draft.podLabels }, annotations: { ...annotations, ...version } },
-    spec: pod,
-  };
+  const template = templateOf(draft, { ...annotationsOf(...written), ...draft.podAnnotations });
   const records = members.flatMap(({ key, image }) => (image ? [[key, imageRecord(image)] as const] : []));
   const images = { [IMAGES_ANNOTATION]: JSON.stringify(Object.fromEntries(records)) };
   const notes = {
@@ -77,7 +96,7 @@ export function workloadOf(draft: Draft): Workload {
     ...(getsEmptyDirectories(draft) && { [EMPTY_DIRECTORIES_ANNOTATION]: 'true' }),
   };
   if (isJob) {
-    pod.restartPolicy = 'Never';
+    template.spec.restartPolicy = 'Never';
     const backoffLimit = when === undefined || when === 'no' ? 0 : (attempts ?? 6);
     // A pod that is evicted, as when its machine is lost, has not failed.
     const podFailurePolicy = {

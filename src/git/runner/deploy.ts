@@ -13,6 +13,7 @@ import type { Session } from '../../compose/deploy/session.js';
 import { up } from '../../compose/deploy/up.js';
 import { ComposeError } from '../../compose/problems.js';
 import { translate } from '../../compose/translate/translate.js';
+import type { DataWarning } from '../../compose/warnings.js';
 import { CliError, describeFailure } from '../../cli/failure.js';
 import type { TreeFiles } from '../repository/tree.js';
 import { BuilderUnavailable, buildImage, isInRegistry } from './builds.js';
@@ -50,7 +51,6 @@ const mayPass = (error: unknown) =>
   error instanceof PullError || error instanceof BuilderUnavailable || (error instanceof ApiError && error.code >= 429);
 
 class Attempt {
-  private readonly warnings: string[] = [];
   /** The failure of a rollout, which `up` reports before it rolls back. */
   private cause: unknown;
   private reported = '';
@@ -108,7 +108,11 @@ class Attempt {
     const advice = previews ? 'override that in compose.preview.yaml' : 'skein git add --privileged allows that';
     await checkPodSecurity(session.client, draft, advice);
     const request = { services: [], deps: true, recreate: 'changed', undo: 'if-safe', removeOrphans: true } as const;
-    await up(session, source, { ...request, warnings, approve: async () => (previews ? undefined : this.approve()) });
+    await up(session, source, {
+      ...request,
+      warnings,
+      approve: async (found) => (previews ? undefined : this.approve(found)),
+    });
     return { result: 'Deployed', urls: draft.services.flatMap(({ urls }) => urls.map(this.log.mask)).slice(0, 5) };
   }
 
@@ -124,10 +128,7 @@ class Attempt {
       owner: { id, hasEnded: (other) => other === id },
       report: {
         progress: write,
-        warning: (text) => {
-          this.warnings.push(this.log.mask(text.trimEnd()));
-          write(text);
-        },
+        warning: write,
         failure: (error) => {
           this.cause ??= error;
           write(`error: ${failureText(error)}\n`);
@@ -136,9 +137,9 @@ class Attempt {
     };
   }
 
-  private async approve(): Promise<void> {
+  private async approve(warnings: readonly DataWarning[]): Promise<void> {
     const { settings, status } = this.run;
-    const found = dataWarnings(this.target.namespace, this.warnings);
+    const found = dataWarnings(this.target.namespace, warnings, this.log.mask);
     if (found.size > MAX_WARNINGS) throw new CliError(`the project has more than ${MAX_WARNINGS} warnings about data`);
     // A request that has been answered accepts nothing in later commits.
     const requested = settings.sync.number === status.current.sync ? [] : (settings.sync.accepted ?? []);

@@ -114,7 +114,7 @@ describe('the Git runner', () => {
       for (const key of services.map((one) => `services.${one}.volumes[${line}]`))
         for (const isAboutData of [true, false])
           warnings.add({ file: 'compose.yaml', line }, `${key}: ${isAboutData}`, { key, isAboutData });
-      return [...dataWarnings('shop', warnings.lines()).keys()];
+      return [...dataWarnings('shop', warnings.aboutData(), (text) => text).keys()];
     }
     assert.deepEqual(hashes(1, 'a', 'b'), hashes(2, 'a', 'b'));
     assert.deepEqual([hashes(1, 'a').length, hashes(1, 'a', 'b').length], [1, 2]);

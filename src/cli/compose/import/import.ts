@@ -76,7 +76,10 @@ export class Import {
   async prepare(draft: Translation): Promise<void> {
     if (process.platform !== 'linux') throw new CliError('--import reads the files of a Docker Engine on Linux');
     if (process.getuid?.() !== 0)
-      throw new CliError("only root can read Docker's volumes; run sudo --preserve-env skein up --import");
+      throw new CliError(
+        "only root can read Docker's volumes; run sudo skein up --import --kubeconfig FILE, " +
+          'and give sudo the variables of your shell that the project needs with --preserve-env=NAME,NAME',
+      );
     await this.docker.checkLocal();
     for (const text of await localImageWarnings(this.docker, draft, this.deps.client.namespace))
       this.warn(text, 'Warning');

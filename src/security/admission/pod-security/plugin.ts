@@ -4,11 +4,13 @@
  * stricter is answered with a warning about the pods it has.
  */
 import { ULIMITS } from '../../../api/skein/docker-annotations.js';
+import { machineAccessOf, type MachineAccess } from '../../../api/skein/machine-access.js';
 import { forbidden, invalid } from '../../../api/errors.js';
 import type { DeepReadonly, KubeObject, ObjectMeta } from '../../../api/object.js';
 import type { Container, Pod, PodSpec } from '../../../api/types/core-v1.js';
 import type { AdmissionAttributes, AdmissionLookups, AdmissionPlugin } from '../admission.js';
 import { describeFindings, describeReasons, findings } from './evaluator.js';
+import { withoutAllowed } from './exceptions.js';
 import { compareLevels, describePolicy, policyOf, samePolicy, type LevelVersion } from './policy.js';
 import { subjectOf, type Finding, type Subject } from './subject.js';
 
@@ -50,12 +52,15 @@ export const podSecurity: AdmissionPlugin = {
 const policyIn = ({ namespace }: AdmissionAttributes, lookups: AdmissionLookups) =>
   policyOf(lookups.get('', 'namespaces', '', namespace)?.metadata.labels);
 
+const accessIn = ({ namespace }: AdmissionAttributes, lookups: AdmissionLookups) =>
+  machineAccessOf(lookups.get('', 'namespaces', '', namespace)?.metadata);
+
 function checkPod(attributes: AdmissionAttributes, lookups: AdmissionLookups): void {
   const policy = policyIn(attributes, lookups);
   if ([policy.enforce, policy.audit, policy.warn].every(({ level }) => level === 'privileged')) return;
   const [pod, old] = [attributes.object as Pod, attributes.oldObject as Pod | undefined];
   if (!pod.spec || (old && !isSignificant(pod, old))) return;
-  const subject = subjectOf(pod.metadata, pod.spec);
+  const subject = withoutAllowed(subjectOf(pod.metadata, pod.spec), accessIn(attributes, lookups));
   attributes.effects.annotate(`${ANNOTATION}enforce-policy`, describePolicy(policy.enforce));
   audit(attributes, policy.audit, subject);
   const refused = findings(policy.enforce, subject);
@@ -97,7 +102,7 @@ function checkWorkload(attributes: AdmissionAttributes, lookups: AdmissionLookup
   if ([policy.audit, policy.warn].every(({ level }) => level === 'privileged') || !attributes.object) return;
   const template = templateOf(attributes.object);
   if (!template?.spec) return;
-  const subject = subjectOf(template.metadata, template.spec);
+  const subject = withoutAllowed(subjectOf(template.metadata, template.spec), accessIn(attributes, lookups));
   audit(attributes, policy.audit, subject);
   warn(attributes, policy.warn, findings(policy.warn, subject));
 }
@@ -139,19 +144,25 @@ function checkNamespace({ object, oldObject, name, effects }: AdmissionAttribute
   if (errors.length > 0 && !known) throw invalid({ group: '', kind: 'Namespace' }, name, errors);
   if (oldObject === undefined || enforce.level === 'privileged' || samePolicy(enforce, old.enforce)) return;
   if (enforce.version === old.enforce.version && compareLevels(enforce.level, old.enforce.level) < 1) return;
-  for (const text of warningsAbout(name, enforce, lookups)) effects.warn(text);
+  const access = machineAccessOf(object?.metadata);
+  for (const text of warningsAbout(name, enforce, access, lookups)) effects.warn(text);
 }
 
 const sameErrors = (a: readonly { field: string; message: string }[], b: typeof a) =>
   a.length === b.length && a.every(({ field, message }, at) => b[at]?.field === field && b[at]?.message === message);
 
 /** One line for all pods with the same findings. */
-function warningsAbout(namespace: string, enforce: LevelVersion, lookups: AdmissionLookups): string[] {
+function warningsAbout(
+  namespace: string,
+  enforce: LevelVersion,
+  access: MachineAccess,
+  lookups: AdmissionLookups,
+): string[] {
   const all = lookups.list('', 'pods', namespace) as readonly Pod[];
   const checked = all.slice(0, MAX_PODS);
   const names = new Map<string, string[]>();
   for (const { metadata, spec } of checked) {
-    const found = spec ? findings(enforce, subjectOf(metadata, spec)) : [];
+    const found = spec ? findings(enforce, withoutAllowed(subjectOf(metadata, spec), access)) : [];
     if (found.length === 0) continue;
     const reasons = describeReasons(found);
     names.set(reasons, [...(names.get(reasons) ?? []), metadata.name ?? '']);
