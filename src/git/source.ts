@@ -7,6 +7,7 @@ import {
   KEYS,
   REPORT,
   reportIn,
+  requested,
   runnerNamespace,
   SETTINGS,
   settingsIn,
@@ -16,17 +17,23 @@ import {
   type GitSettings,
   type GitStatus,
 } from '../api/skein/git-sources.js';
+import type { Secret } from '../api/types/core-v1.js';
 import { pathOf, withTypeMeta, type HttpClient } from '../client/http-client.js';
-import { CliError } from '../cli/failure.js';
+import { DeployError } from '../compose/deploy/environment.js';
 
-/** `variables` is a JSON object. */
+/** The others are those of `git-variables.ts`. */
 type KeyName = 'sshKey' | 'sshPublicKey' | 'ageIdentity' | 'token' | 'statusToken' | 'variables';
-export type Keys = { readonly [Name in KeyName]?: string | undefined };
+export type Keys = { readonly [Name in KeyName]?: string | undefined } & Readonly<Record<string, string | undefined>>;
 
 export const unlessMissing = (error: unknown): undefined => {
   if (!isNotFound(error)) throw error;
   return undefined;
 };
+
+const keysIn = (secret: Secret | undefined): Keys =>
+  Object.fromEntries(
+    Object.entries(secret?.data ?? {}).map(([key, value]) => [key, Buffer.from(value, 'base64').toString()]),
+  );
 
 export class GitSource {
   readonly namespace: string;
@@ -82,7 +89,7 @@ export class GitSource {
 
   /** Asks the runner to look now, and to try again what has failed. */
   request(changes: Partial<GitSettings> = {}, sync: Partial<GitSettings['sync']> = {}): Promise<GitSettings> {
-    return this.change((before) => ({ ...changes, sync: { ...sync, number: before.sync.number + 1 } }));
+    return this.change((before) => ({ ...changes, sync: requested(before, sync).sync }));
   }
 
   async status(): Promise<GitStatus> {
@@ -90,17 +97,29 @@ export class GitSource {
   }
 
   async keys(): Promise<Keys> {
-    const { data = {} } = (await this.find(SECRETS, this.namespace, KEYS)) ?? {};
-    return Object.fromEntries(
-      Object.entries(data).map(([key, value]) => [key, Buffer.from(value, 'base64').toString()]),
-    );
+    return keysIn(await this.find(SECRETS, this.namespace, KEYS));
+  }
+
+  /** Keeps what another command changes at the same time. */
+  async changeKeys(changes: (keys: Keys) => Readonly<Record<string, string>>): Promise<void> {
+    for (let attempt = 1; ; attempt++) {
+      const object = await this.find(SECRETS, this.namespace, KEYS);
+      if (!object) throw this.missing();
+      const entries = Object.entries(changes(keysIn(object)));
+      const data = Object.fromEntries(entries.map(([key, value]) => [key, Buffer.from(value).toString('base64')]));
+      try {
+        return void (await this.client.update(SECRETS, { ...object, data: { ...object.data, ...data } }));
+      } catch (error) {
+        if (!isConflict(error) || attempt === 5) throw error;
+      }
+    }
   }
 
   async report(namespace: string): Promise<GitReport | undefined> {
     return reportIn(await this.find(CONFIGMAPS, namespace, REPORT));
   }
 
-  missing(): CliError {
-    return new CliError(`there is no Git source ${this.name}; see skein git ls`);
+  missing(): DeployError {
+    return new DeployError(`there is no Git source ${this.name}; see skein git ls`);
   }
 }

@@ -1,12 +1,12 @@
 /** The shortest path from a push to a running service. The failures and previews are in `release/git.test.ts`. */
 import assert from 'node:assert/strict';
 import { useCluster } from './harness/cluster.js';
-import { composeFile, IMAGE, PATIENCE_MS, useGit, WEB } from './harness/git.js';
+import { composeFile, IMAGE, PASSWORD, PATIENCE_MS, useGit, WEB } from './harness/git.js';
 
 describe('skein git', function () {
   this.timeout(2 * PATIENCE_MS);
   const cluster = useCluster(1, { runtime: 'docker', problems: [] });
-  const { server, git, ends, serves } = useGit(cluster);
+  const { server, git, skein, ends, serves } = useGit(cluster);
 
   it('builds and deploys a repository, follows a push, and leaves the project running when it is removed', async () => {
     const clone = await server.create('shop');
@@ -25,5 +25,23 @@ describe('skein git', function () {
     assert.match(await git(['ls']), /^shop +shop +main +\w{8} +Deployed +\w+ +Change text$/m);
     await git(['remove', 'shop', '--yes']);
     await serves(':8080', 'TWO');
+  });
+
+  it('takes over a project of skein up without a change, and without privileges', async () => {
+    const clone = await server.create('blog');
+    const volumes = [...WEB.volumes, './data:/data', '/etc/localtime:/etc/localtime:ro'];
+    await clone.push({
+      'compose.yaml': composeFile({
+        web: { ...WEB, volumes, env_file: '.env', ports: ['8090:80', '127.0.0.1:8091:80'] },
+      }),
+      '.gitignore': '.env',
+      '.env': `PASSWORD=${PASSWORD}`,
+      'www/index.html': 'one',
+    });
+    const { code, stderr } = await skein('up', '--project-directory', clone.directory);
+    assert.equal(code, 0, stderr);
+    const flags = ['--adopt', 'blog', '--env-file', `${clone.directory}/.env`];
+    assert.match(await git(['add', 'blog', ...server.flags('blog'), ...flags]), /No changes\.[^]*at localhost there/);
+    await git(['remove', 'blog', '--yes']);
   });
 });

@@ -2,6 +2,7 @@
 import { useCluster } from '../e2e/harness/cluster.js';
 import { PATIENCE_MS } from '../e2e/harness/git.js';
 import { deployments } from './git/deployments.js';
+import { everyday } from './git/everyday.js';
 import { withGitea } from './git/gitea.js';
 import { buildsAndPreviews } from './git/previews.js';
 import { runnerLoss } from './git/runner-loss.js';
@@ -12,6 +13,7 @@ describe('deployments from Git', function () {
 
   const parts = {
     'of several projects': deployments,
+    'of an ordinary repository': everyday,
     'with builds and previews': buildsAndPreviews,
     'at Gitea': withGitea,
     'that lose their runner': runnerLoss,

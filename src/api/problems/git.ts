@@ -1,5 +1,6 @@
 /** The failures that the runners of `skein git` report. Pure. */
 import { CONFIGMAPS, NAMESPACES } from '../resource.js';
+import { objectName } from '../skein/compose-names.js';
 import {
   RUNNER_LABEL,
   runnerNamespace,
@@ -16,7 +17,15 @@ import { someOf } from './text.js';
 
 const MAX_DEPLOYMENTS = 100;
 
-function problemsOf(source: string, { previews }: GitSettings, status: GitStatus): Problem[] {
+/** Whether the directory of a project has left the branch. It keeps running, so that is no emergency. */
+function isDeleted({ projects, pins }: GitSettings, { found }: GitStatus, namespace: string): boolean {
+  const project = projects.find(({ name }) => objectName(name) === namespace);
+  if (!project || !found || pins?.some((one) => one.namespace === namespace)) return false;
+  return found.every(({ directory }) => directory !== project.directory);
+}
+
+function problemsOf(source: string, settings: GitSettings, status: GitStatus): Problem[] {
+  const { previews } = settings;
   const { failure, skipped = [], deployments } = status;
   const about = { kind: 'GitSource', namespace: runnerNamespace(source), name: source };
   const failed = deployments.filter(({ result }) => result === 'Failed' || result === 'Held');
@@ -24,10 +33,12 @@ function problemsOf(source: string, { previews }: GitSettings, status: GitStatus
     problem({
       rule: 'GitDeploymentFailed',
       about: { ...about, kind: 'GitProject', name: namespace },
-      severity: previews ? 'warning' : 'critical',
+      severity: previews || isDeleted(settings, status, namespace) ? 'warning' : 'critical',
       summary: `${result === 'Held' ? 'holds back' : 'failed to deploy'} commit ${shortCommit(commit)}`,
       cause: message,
-      remedy: `See \`skein git logs ${source}\`. Push a fix, or run \`skein git sync ${source}${result === 'Held' ? ' --accept' : ''}\`.`,
+      remedy: isDeleted(settings, status, namespace)
+        ? `Its directory has left the repository, and it keeps running. Run \`skein git add ${source}\` to let go of it, or restore the directory.`
+        : `See \`skein git logs ${source}\`. Push a fix, or run \`skein git sync ${source}${result === 'Held' ? ' --accept' : ''}\`.`,
       sinceMs,
       // The runner does not try again, so waiting would not help.
       afterMs: 0,
@@ -40,7 +51,7 @@ function problemsOf(source: string, { previews }: GitSettings, status: GitStatus
       problem({
         rule: 'GitSourceUnreadable',
         about,
-        severity: failure.reason === 'Unreachable' ? 'warning' : 'critical',
+        severity: ['Unreachable', 'Limited'].includes(failure.reason) ? 'warning' : 'critical',
         summary: 'cannot read its repository',
         cause: failure.message,
         remedy: `Its applications keep running. Fix the repository, or change the settings with \`skein git add ${source}\`.`,

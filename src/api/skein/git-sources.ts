@@ -15,13 +15,18 @@ export const runnerNamespace = (source: string): string => `git-${source}`;
 export const [SETTINGS, STATUS, KEYS, RUNNER] = ['settings', 'status', 'keys', 'runner'] as const;
 /** A ConfigMap in each project's namespace, for those who may read only that. */
 export const REPORT = 'git.skein.dev';
+/** The directory in which a source's repository appears, under the name of the source. */
+export const REPOSITORIES = '/git';
+export const TAGS = 'refs/tags/';
+/** Runners of this level know the variables of single projects, and pins. Earlier ones report no level. */
+export const RUNNER_LEVEL = 1;
 
 type Of<S> = S extends Shape<infer T> ? T : never;
 const texts = optional(listOf(text));
 
 const isSettings = record({
   url: text,
-  /** If absent, the repository's default branch. */
+  /** If absent, the default branch that the runner has found first. */
   branch: optional(text),
   paths: listOf(text),
   files: texts,
@@ -35,13 +40,22 @@ const isSettings = record({
   username: optional(text),
   statusUrl: optional(text),
   isPrivileged: optional(flag),
+  /** The paths of the machines that its projects may mount, as `PATH` or `PATH:ro`. */
+  allowedPaths: texts,
+  /** Patterns of the paths of files that are not decrypted. */
+  keptEncrypted: texts,
   isPaused: optional(flag),
   build: optional(record({ node: text, memoryBytes: number, diskBytes: number, timeoutMs: number })),
   previews: optional(record({ pattern: text, slots: number, domain: text, keepMs: number })),
   /** The projects that the user has admitted. */
   projects: listOf(record({ directory: text, name: text })),
-  /** The user's last request to look now. `accepted` has the hashes of warnings about data. */
-  sync: record({ number, isForced: optional(flag), accepted: texts }),
+  /** The projects that run a commit or tag in place of the branch. `ref` is an id, or the whole name of a tag. */
+  pins: optional(listOf(record({ namespace: text, ref: text }))),
+  /**
+   * The user's last request to look now. `accepted` has the hashes of warnings about data, and `forced` the namespaces
+   * to deploy in any case. With `pulls`, tags are pulled again where `pull_policy` asks for that.
+   */
+  sync: record({ number, isForced: optional(flag), accepted: texts, forced: texts, pulls: optional(flag) }),
 });
 export type GitSettings = Of<typeof isSettings>;
 
@@ -79,10 +93,25 @@ const isDeployment = record({
   slug: optional(text),
   head: optional(text),
   missingSinceMs: optional(number),
+  pin: optional(text),
+  /** A service has `pull_policy: always`. */
+  pulls: optional(flag),
+  /** The services that it has not touched. */
+  left: texts,
+  /** The earlier deployments, newest first. */
+  history: optional(listOf(record({ commit: text, subject: text, result: text, sinceMs: number }))),
 });
 export type GitDeployment = Of<typeof isDeployment>;
 
+/** The ports at localhost and the shared networks of a project. */
+const isNeeds = record({ ports: listOf(number), networks: listOf(record({ name: text, isInternal: flag })) });
+export type GitNeeds = Of<typeof isNeeds>;
+
 const isStatus = record({
+  level: optional(number),
+  /** The branch that is deployed, and its commit at the last complete run. */
+  branch: optional(text),
+  commit: optional(text),
   /** The number of the last request that is answered. */
   sync: number,
   /** A hash of the branches of the last complete run. */
@@ -91,7 +120,9 @@ const isStatus = record({
   /** Why the repository cannot be read. `hostKey` is the fingerprint that an unknown server has shown. */
   failure: optional(record({ reason: text, message: text, sinceMs: number, hostKey: optional(text) })),
   /** The directories that have a Compose file, each with its project's name or why that cannot be read. */
-  found: optional(listOf(record({ directory: text, name: optional(text), error: optional(text) }))),
+  found: optional(
+    listOf(record({ directory: text, name: optional(text), error: optional(text), needs: optional(isNeeds) })),
+  ),
   /** What is left out: directories that are not admitted, or branches without a free slot. */
   skipped: texts,
   deployments: listOf(isDeployment),
@@ -133,6 +164,14 @@ export const statusIn = (object: ConfigMap | undefined): GitStatus =>
 
 export const dataOf = (value: GitSettings | GitStatus | GitReport) => ({ json: JSON.stringify(value) });
 export const shortCommit = (commit: string): string => commit.slice(0, 8);
+
+export const pinText = (ref: string): string => (ref.startsWith(TAGS) ? ref.slice(TAGS.length) : shortCommit(ref));
+
+/** Asks the runner to look now, and to try again what has failed. */
+export const requested = (settings: GitSettings, sync: Partial<GitSettings['sync']> = {}): GitSettings => ({
+  ...settings,
+  sync: { ...sync, number: settings.sync.number + 1 },
+});
 
 export const slotsOf = (source: string, { previews }: GitSettings): string[] =>
   Array.from({ length: previews?.slots ?? 0 }, (_, index) => `${source}-${index + 1}`);

@@ -131,7 +131,7 @@ async function run(services: readonly string[], flags: Flags, context: CliContex
     return;
   }
   const { deployed, session } = await openSession(flags, context, project);
-  await warnIfFromGit(session);
+  await warnIfFromGit(session, deployed.http);
   const imports = flags.import && (await import('../compose/import/import.js'));
   const request: UpRequest = {
     ...flags,

@@ -3,6 +3,7 @@
  * this command pins and admits them. Every step can be repeated.
  */
 import { identityToRecipient } from 'age-encryption';
+import { isForbidden } from '../../api/errors.js';
 import { CONFIGMAPS, NAMESPACES, NODES, SECRETS } from '../../api/resource.js';
 import { objectName } from '../../api/skein/compose-names.js';
 import {
@@ -16,16 +17,18 @@ import {
 } from '../../api/skein/git-sources.js';
 import { printable } from '../../base/printable.js';
 import { sameJson } from '../../base/same-json.js';
-import { connect } from '../connection.js';
+import { unless } from '../../compose/deploy/project-client.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
 import { confirm } from '../service.js';
+import { allowNeeds, checkAdoption, checkNesting } from './access.js';
 import { checkDeployed, Follower, pendingIn } from './follow.js';
-import { checkNamespace, deleteAll, grant, namespacesOf, revoke } from './namespaces.js';
-import { clusterRights, hasClusterRights, POD_SECURITY, runnerObjects } from './objects.js';
+import { checkNamespace, grant, namespacesOf, revoke } from './namespaces.js';
+import { clusterRights, needsClusterRights, POD_SECURITY, runnerObjects } from './objects.js';
 import { parseAddress } from '../../git/repository/remote.js';
+import { exceptionsOf } from './running.js';
 import { isSameServer, keysOf, settingsOf, type AddFlags } from './settings.js';
-import { unlessMissing, type GitSource, type Keys } from '../../git/source.js';
+import { type GitSource, type Keys } from '../../git/source.js';
 
 const KEY_WAIT_MS = 10 * 60_000;
 /** Servers ban clients that fail to sign in too often. */
@@ -48,11 +51,12 @@ async function install(
   const { client, name, namespace } = source;
   const slots = slotsOf(name, settings);
   for (const slot of slots) await checkNamespace(source, slot, settings);
+  await checkNesting(source, settings);
   const labels = { [RUNNER_LABEL]: name, [POD_SECURITY]: 'restricted' };
   await source.apply(NAMESPACES, { metadata: { name: namespace, labels } });
-  const rights = clusterRights(name, settings);
-  if (hasClusterRights(settings)) for (const wanted of rights) await source.apply(...wanted);
-  else if (hasClusterRights(before)) await deleteAll(source, rights);
+  const isOptional = !needsClusterRights(settings) && !needsClusterRights(before);
+  for (const wanted of clusterRights(name, settings))
+    await source.apply(...wanted).catch(unless((error) => isOptional && isForbidden(error)));
   const isAdmitted = (one: string) => settings.projects.some((project) => objectName(project.name) === one);
   const own = (await namespacesOf(source)).flatMap((one) => (one.deletionTimestamp ? [] : one.name));
   for (const one of [...slots, ...own.filter(isAdmitted)]) await grant(source, one, settings);
@@ -82,6 +86,10 @@ async function reach(
   const hostKey = status.failure?.hostKey;
   if (hostKey !== undefined) {
     stdout.write(`Host key of ${host}:\n    ${printable(hostKey)}\n`);
+    if (!flags.yes && !process.stdin.isTTY)
+      throw new CliError(
+        `if this is the fingerprint that the server publishes, run skein git add ${source.name} --host-key ${printable(hostKey)}`,
+      );
     await confirm('Is this the fingerprint that the server publishes?', flags, context);
     status = await follower.answerTo(await source.request({ hostKey }));
   }
@@ -98,26 +106,16 @@ async function reach(
   );
 }
 
-/** Pods that violate the new level would keep running, but nothing could replace them at a failover. */
-async function checkAdoption(namespace: string, flags: AddFlags, context: CliContext): Promise<void> {
-  const warnings: string[] = [];
-  const { client } = await connect(flags, context, { onWarning: (text) => warnings.push(printable(text)) });
-  const patch = { metadata: { labels: { [POD_SECURITY]: 'baseline' } } };
-  await client.patch(NAMESPACES, '', namespace, 'merge', patch, { dryRun: true }).catch(unlessMissing);
-  if (warnings.some((text) => text.startsWith('existing pods')))
-    throw new CliError(`${warnings.join('\n')}\nChange these services with skein up first, or add --privileged.`);
-}
-
 /** Gives the source the namespaces of the projects that it has found. Returns the request, if anything has changed. */
 async function admit(
   source: GitSource,
   settings: GitSettings,
-  { found = [] }: GitStatus,
+  { found = [], branch }: GitStatus,
   flags: AddFlags,
   context: CliContext,
 ) {
   const projects = new Map<string, GitSettings['projects'][number]>();
-  for (const { directory, name: current } of found) {
+  for (const { directory, name: current, needs } of found) {
     const earlier = settings.projects.find((one) => one.directory === directory)?.name;
     const name = current ?? earlier;
     if (name === undefined) continue;
@@ -128,7 +126,7 @@ async function admit(
       );
     await checkNamespace(source, objectName(name), settings, flags.adopt);
     if (!settings.isPrivileged && flags.adopt?.includes(objectName(name)))
-      await checkAdoption(objectName(name), flags, context);
+      await checkAdoption(source, settings, { namespace: objectName(name), needs }, flags, context);
     if (earlier !== undefined && earlier !== name)
       await confirm(
         printable(`The project ${earlier} is now named ${name}, and will start without its data.`),
@@ -138,23 +136,39 @@ async function admit(
     projects.set(objectName(name), { directory, name });
   }
   const granted = (await namespacesOf(source)).map(({ name }) => name);
-  const added = [...projects].filter(
-    ([namespace, { name }]) => !granted.includes(namespace) || !settings.projects.some((one) => one.name === name),
-  );
-  for (const [namespace, { directory }] of added) {
-    await grant(source, namespace, settings);
-    context.stdout.write(
-      `${directory === '.' ? 'The repository' : printable(directory)} deploys to the namespace ${namespace}.\n`,
-    );
+  const forced: string[] = [];
+  let hasAdded = false;
+  for (const [namespace, { directory, name }] of projects) {
+    const { needs } = found.find((one) => one.directory === directory) ?? {};
+    const isNew = !granted.includes(namespace);
+    const isAdopted = isNew && (await source.find(NAMESPACES, '', namespace)) !== undefined;
+    const allow = async () => {
+      if (await allowNeeds(source, settings, { namespace, needs, isNew }, flags, context)) forced.push(namespace);
+    };
+    // Pods that run get their ports before their namespace is confined.
+    if (isAdopted) await allow();
+    if (isNew || !settings.projects.some((one) => one.name === name)) {
+      await grant(source, namespace, settings);
+      hasAdded = true;
+      const what = directory === '.' ? 'The repository' : printable(directory);
+      context.stdout.write(`${what} deploys to the namespace ${namespace}.\n`);
+    }
+    if (!isAdopted) await allow();
   }
   for (const namespace of granted.filter((one) => !projects.has(one))) {
     await revoke(source, namespace);
     context.stdout.write(`The namespace ${namespace} is no longer deployed from Git, and keeps running.\n`);
   }
-  const admitted = [...projects.values()];
-  return added.length === 0 && sameJson(admitted, settings.projects)
-    ? undefined
-    : source.request({ projects: admitted });
+  const changes = {
+    projects: [...projects.values()],
+    // A later change of the forge's default branch must not reach production.
+    branch: settings.branch ?? branch,
+    pins: settings.pins?.filter(({ namespace }) => projects.has(namespace)),
+  };
+  if (changes.branch !== settings.branch)
+    context.stdout.write(`${source.name} follows the branch ${printable(changes.branch ?? '')}.\n`);
+  const isSame = !hasAdded && forced.length === 0 && sameJson(changes.projects, settings.projects);
+  return isSame && changes.branch === settings.branch ? undefined : source.request(changes, { forced });
 }
 
 export async function add(
@@ -185,6 +199,8 @@ export async function add(
     );
   }
   if (flags.privileged) stderr.write('Warning: whoever can push can now become root on every node\n');
+  for (const path of flags.allowPath || [])
+    stderr.write(`Warning: whoever can push can now mount ${printable(path)} on every node\n`);
   const follower = new Follower(source, context);
   await follower.print(true);
   const settings = await install(source, wanted, keys, before);
@@ -205,9 +221,8 @@ export async function add(
         `${directory === '.' ? '' : `${directory}: `}${error}; push a fix, and run skein git add ${name}`,
     ),
   );
-  stdout.write(
-    settings.previews
-      ? `Every branch that matches ${settings.previews.pattern} now gets a preview.\n`
-      : 'Every push is now deployed.\n',
-  );
+  if (settings.previews)
+    return void stdout.write(`Every branch that matches ${settings.previews.pattern} now gets a preview.\n`);
+  stdout.write('Every push is now deployed.\n');
+  stdout.write((await exceptionsOf(source, request ?? settings, status)).join(''));
 }

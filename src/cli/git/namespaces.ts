@@ -4,6 +4,7 @@ import { CONFIGMAPS, NAMESPACES } from '../../api/resource.js';
 import { REPORT, RUNNER_LABEL, SOURCE_LABEL, type GitSettings } from '../../api/skein/git-sources.js';
 import { unless } from '../../compose/deploy/project-client.js';
 import { CliError } from '../failure.js';
+import { allowPaths } from './access.js';
 import { POD_SECURITY, previewLimits, projectRights, type Wanted } from './objects.js';
 import { unlessMissing, type GitSource } from '../../git/source.js';
 
@@ -32,7 +33,8 @@ export async function checkNamespace(
     );
 }
 
-export async function grant(source: GitSource, name: string, { isPrivileged, previews }: GitSettings): Promise<void> {
+export async function grant(source: GitSource, name: string, settings: GitSettings): Promise<void> {
+  const { isPrivileged, previews } = settings;
   const { client } = source;
   const found = await source.find(NAMESPACES, '', name);
   const confined = found?.metadata.labels?.[POD_SECURITY] === 'restricted' ? 'restricted' : 'baseline';
@@ -41,9 +43,10 @@ export async function grant(source: GitSource, name: string, { isPrivileged, pre
     [POD_SECURITY]: isPrivileged ? 'privileged' : confined,
     ...(previews && { [PREVIEW_LABEL]: name }),
   };
-  await (found
-    ? client.patch(NAMESPACES, '', name, 'merge', { metadata: { labels } })
-    : client.create(NAMESPACES, { metadata: { name, labels } }));
+  if (!found) await client.create(NAMESPACES, { metadata: { name, labels } });
+  // The pods that run get their exceptions before the level that they need them for.
+  await allowPaths(source, name, settings);
+  if (found) await client.patch(NAMESPACES, '', name, 'merge', { metadata: { labels } });
   // An administrator may have changed the limits since.
   for (const wanted of previews ? previewLimits(source.name, name) : [])
     await client.create(...wanted).catch(unless(isAlreadyExists));

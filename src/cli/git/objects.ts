@@ -59,17 +59,20 @@ export function runnerObjects(source: string, release: string): Wanted[] {
   ];
 }
 
-export const hasClusterRights = (settings: GitSettings | undefined): boolean =>
+/** A source works without the right to read the cluster, so a user who cannot grant that may still add one. */
+export const needsClusterRights = (settings: GitSettings | undefined): boolean =>
   settings?.build !== undefined || settings?.isPrivileged === true;
 
-export function clusterRights(source: string, { build, isPrivileged }: Partial<GitSettings>): Wanted[] {
+export function clusterRights(source: string, { build, previews }: Partial<GitSettings>): Wanted[] {
   const metadata = { name: `skein:git:${source}`, labels: { [SOURCE_LABEL]: source } };
   const rules = [
     ...(build
       ? [{ apiGroups: [''], resources: [`nodes/${BUILD_SUBRESOURCE}`], resourceNames: [build.node], verbs: ['create'] }]
       : []),
-    // `up` ties a service with host paths to a node.
-    ...(isPrivileged ? [{ apiGroups: [''], resources: ['nodes'], verbs: ['list'] }] : []),
+    // What `up` reads to place services, and to warn of the networks and volumes of other projects.
+    ...(previews
+      ? []
+      : [{ apiGroups: [''], resources: ['nodes', 'namespaces', 'persistentvolumeclaims'], verbs: ['list'] }]),
   ];
   return [
     [ref(RBAC, 'ClusterRole', false), { metadata, rules }],

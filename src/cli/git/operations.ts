@@ -1,6 +1,10 @@
 /** The commands of `skein git` other than `add`. */
+import { isForbidden } from '../../api/errors.js';
 import { NAMESPACES } from '../../api/resource.js';
+import type { Departure } from '../../api/skein/git-running.js';
 import {
+  pinText,
+  type GitDeployment,
   RUNNER_LABEL,
   runnerNamespace,
   shortCommit,
@@ -10,6 +14,7 @@ import {
 import { printable } from '../../base/printable.js';
 import { compareText } from '../../base/text-order.js';
 import type { HttpClient } from '../../client/http-client.js';
+import { unless } from '../../compose/deploy/project-client.js';
 import type { CliContext } from '../context.js';
 import { shortDuration } from '../duration.js';
 import { CliError } from '../failure.js';
@@ -18,7 +23,8 @@ import { jsonText } from '../printers/documents.js';
 import { confirm } from '../service.js';
 import { checkDeployed, FOLLOW_MS, Follower, hasRunner, pausedError, pendingIn } from './follow.js';
 import { deleteAll, namespacesOf, PREVIEW_LABEL, revoke } from './namespaces.js';
-import { clusterRights, hasClusterRights } from './objects.js';
+import { clusterRights, needsClusterRights } from './objects.js';
+import { departuresOf, exceptionsOf } from './running.js';
 import { GitSource } from '../../git/source.js';
 
 interface Listed {
@@ -26,9 +32,23 @@ interface Listed {
   readonly settings: GitSettings;
   readonly status: GitStatus;
   readonly isRunning: boolean;
+  /** By namespace, the projects that do not run as their last deployment says. */
+  readonly departures: Readonly<Record<string, Departure>>;
 }
 
-function rowsOf({ name, settings, status, isRunning }: Listed, nowMs: number): string[][] {
+/** The commit, state and details of a project. */
+function cellsOf(one: GitDeployment, departure: Departure | undefined, isPreview: boolean): [string, string, string] {
+  const commit = shortCommit(one.commit);
+  if (one.missingSinceMs !== undefined) return [commit, one.result, 'its branch is gone'];
+  if (departure && one.result === 'Deployed') {
+    const text = departure.state === 'RolledBack' ? `${commit} was deployed last` : departure.text;
+    return [departure.commit ? shortCommit(departure.commit) : '-', departure.state, text];
+  }
+  const own = one.message ?? (isPreview ? one.urls?.[0] : undefined) ?? one.subject;
+  return [commit, one.result, departure ? `${departure.text}; ${own}` : own];
+}
+
+function rowsOf({ name, settings, status, isRunning, departures }: Listed, nowMs: number): string[][] {
   const { previews, branch = '-', isPaused } = settings;
   const { failure, deployments, skipped = [] } = status;
   const about = (state: string, details: string, which = previews?.pattern ?? branch) => [
@@ -46,17 +66,11 @@ function rowsOf({ name, settings, status, isRunning }: Listed, nowMs: number): s
     ...(failure ? [about(failure.reason, failure.message)] : []),
     ...deployments
       .toSorted((a, b) => compareText(a.namespace, b.namespace))
-      .map((one) => [
-        name,
-        one.namespace,
-        one.branch,
-        shortCommit(one.commit),
-        one.result,
-        shortDuration(nowMs - one.sinceMs),
-        one.missingSinceMs === undefined
-          ? (one.message ?? (previews && one.urls?.[0]) ?? one.subject)
-          : 'its branch is gone',
-      ]),
+      .map((one) => {
+        const [commit, state, details] = cellsOf(one, departures[one.namespace], previews !== undefined);
+        const which = one.pin ? `pinned:${pinText(one.pin)}` : one.branch;
+        return [name, one.namespace, which, commit, state, shortDuration(nowMs - one.sinceMs), details];
+      }),
     ...skipped.map((one) =>
       previews ? about('Skipped', 'no slot is free', one) : about('Skipped', `skein git add ${name} admits "${one}"`),
     ),
@@ -73,8 +87,10 @@ export async function list(
   for (const { metadata } of (await client.list(NAMESPACES, { labelSelector: RUNNER_LABEL })).items) {
     const source = new GitSource(client, metadata.labels?.[RUNNER_LABEL] ?? '');
     const settings = source.namespace === metadata.name && !metadata.deletionTimestamp && (await source.findSettings());
-    if (settings)
-      items.push({ name: source.name, settings, status: await source.status(), isRunning: await hasRunner(source) });
+    if (!settings) continue;
+    const status = await source.status();
+    const departures = await departuresOf(source, settings, status);
+    items.push({ name: source.name, settings, status, isRunning: await hasRunner(source), departures });
   }
   if (output) return void stdout.write(jsonText({ items }));
   if (items.length === 0) return void stderr.write('No Git sources found. Add one with skein git add.\n');
@@ -111,10 +127,11 @@ export async function sync(source: GitSource, { accept, force, wait }: SyncFlags
   const follower = new Follower(source, context);
   // Only warnings that the user could have read are accepted, not those of a commit that arrives meanwhile.
   const pending = pendingIn(await follower.print(true));
-  const request = await source.request({}, { isForced: force, accepted: accept && pending });
+  const request = await source.request({}, { isForced: force, accepted: accept && pending, pulls: true });
   if (!wait) return;
-  checkDeployed(await follower.answerTo(request));
-  context.stdout.write(`${source.name} is up to date.\n`);
+  const status = await follower.answerTo(request);
+  checkDeployed(status);
+  context.stdout.write((await exceptionsOf(source, request, status)).join('') || `${source.name} is up to date.\n`);
 }
 
 export async function pause(source: GitSource, isPaused: boolean, { stdout }: CliContext): Promise<void> {
@@ -138,7 +155,9 @@ export async function remove(source: GitSource, flags: { readonly yes?: boolean 
     context,
   );
   if (settings) await source.change(() => ({ isPaused: true }));
-  if (!settings || hasClusterRights(settings)) await deleteAll(source, clusterRights(name, {}));
+  await deleteAll(source, clusterRights(name, {})).catch(
+    unless((error) => isForbidden(error) && settings !== undefined && !needsClusterRights(settings)),
+  );
   for (const one of granted.filter(({ deletionTimestamp }) => !deletionTimestamp)) {
     await (slots.includes(one)
       ? client.delete(NAMESPACES, '', one.name, { preconditions: { uid: one.uid } })

@@ -5,9 +5,11 @@ import { generateX25519Identity } from 'age-encryption';
 import { dns1123Subdomain } from '../../api/names.js';
 import { MAX_BUILD_MS } from '../../api/skein/builds.js';
 import type { GitSettings } from '../../api/skein/git-sources.js';
+import { allowedPathIn, allowedPathText } from '../../api/skein/machine-access.js';
 import { printable } from '../../base/printable.js';
 import { decodeText } from '../../base/text.js';
 import { located } from '../../compose/problems.js';
+import { sopsFormatOf } from '../../compose/read/sops-format.js';
 import { Sources } from '../../compose/read/sources.js';
 import { isHttpsUrl } from '../../platform/net/https-fetch.js';
 import { diskFiles, explained, projectPath } from '../compose/project.js';
@@ -16,8 +18,9 @@ import type { CliContext } from '../context.js';
 import { parseDuration, shortDuration } from '../duration.js';
 import { CliError, systemText, UsageError } from '../failure.js';
 import { isBranchName } from '../../git/repository/branches.js';
-import { parseAddress } from '../../git/repository/remote.js';
-import { generateDeployKey } from '../../git/repository/ssh.js';
+import { givesRoot } from '../../git/machine-paths.js';
+import { AddressError, parseAddress, type Address } from '../../git/repository/remote.js';
+import { generateDeployKey, type KeyType } from '../../git/repository/ssh.js';
 import type { Keys } from '../../git/source.js';
 
 type TextFlag =
@@ -41,7 +44,9 @@ type TextFlag =
 
 export type AddFlags = ConnectionFlags & { readonly [Flag in TextFlag]?: string } & {
   readonly [Flag in 'path' | 'file' | 'profile' | 'envFile' | 'adopt']?: string[];
-} & { readonly [Flag in 'privileged' | 'accept' | 'yes']?: boolean } & { readonly build?: string | false };
+} & { readonly [Flag in 'allowPath' | 'keepEncrypted']?: string[] | false } & { readonly keyType?: KeyType } & {
+  readonly [Flag in 'privileged' | 'accept' | 'yes']?: boolean;
+} & { readonly build?: string | false };
 
 const [SECOND, MINUTE, DAY, GIB] = [1_000, 60_000, 86_400_000, 2 ** 30];
 export const MAX_SLOTS = 50;
@@ -71,6 +76,36 @@ const insidePath = (flag: string) => (text: string) => {
   if (path.includes('**')) throw new UsageError(`--${flag}: ** is not supported; give one pattern for each depth`);
   return path;
 };
+
+function machinePath(text: string): string {
+  const given = allowedPathIn(text);
+  if (!given.path.startsWith('/') || /[,:\p{Cc}]/u.test(given.path) || given.path !== given.path.trim())
+    throw invalid('allow-path', text, 'an absolute path such as /srv/media or /srv/media:ro');
+  const wanted = { ...given, path: posix.resolve(given.path) };
+  if (givesRoot(wanted))
+    throw new UsageError(`--allow-path: ${printable(text)} would make whoever can push root, which needs --privileged`);
+  return allowedPathText(wanted);
+}
+
+/** A path that is given again takes the place of its earlier entry. */
+function allowedPathsOf({ allowPath }: AddFlags, before: GitSettings['allowedPaths']): GitSettings['allowedPaths'] {
+  if (!allowPath) return allowPath === false ? undefined : before;
+  const all = [...(before ?? []), ...allowPath.map(machinePath)];
+  return [...new Map(all.map((one) => [allowedPathIn(one).path, one])).values()];
+}
+
+function keptEncryptedOf({ keepEncrypted }: AddFlags, before: readonly string[] | undefined) {
+  if (!keepEncrypted) return keepEncrypted === false ? undefined : before;
+  return [...new Set([...(before ?? []), ...keepEncrypted.map(insidePath('keep-encrypted'))])];
+}
+
+function addressOf(url: string): Address {
+  try {
+    return parseAddress(url);
+  } catch (error) {
+    throw error instanceof AddressError ? new UsageError(error.message) : error;
+  }
+}
 
 function readFile<T>(path: string, parse: (text: string) => T): T {
   try {
@@ -118,8 +153,8 @@ function previewsOf(flags: AddFlags, earlier: GitSettings | undefined): GitSetti
     return undefined;
   }
   if (earlier && !before) throw new UsageError("previews must not have production's keys; add them under another name");
-  if (flags.privileged || flags.branch || flags.adopt)
-    throw new UsageError('--privileged, --branch and --adopt cannot be used with previews');
+  if (flags.privileged || flags.allowPath || flags.branch || flags.adopt)
+    throw new UsageError('--privileged, --allow-path, --branch and --adopt cannot be used with previews');
   if (flags.path && (flags.path.length > 1 || flags.path.join().includes('*')))
     throw new UsageError('previews take one --path, without *');
   if (!isBranchName(pattern.replaceAll('*', 'x'))) throw invalid('previews', pattern, 'a pattern such as preview/*');
@@ -143,10 +178,11 @@ export function isSameServer(url: string, before: GitSettings | undefined): bool
 
 export function settingsOf(url: string, flags: AddFlags, before: GitSettings | undefined): GitSettings {
   const { branch, hostKey, statusUrl, caFile } = flags;
-  const isSsh = parseAddress(url).protocol === 'ssh';
+  const isSsh = addressOf(url).protocol === 'ssh';
   if (isSsh && (flags.tokenFile ?? flags.username))
     throw new UsageError('--token-file and --username need an HTTPS address');
   if (!isSsh && hostKey) throw new UsageError('--host-key needs an SSH address');
+  if (!isSsh && flags.keyType) throw new UsageError('--key-type needs an SSH address');
   if (hostKey !== undefined && !/^SHA256:[A-Za-z\d+/]{43}$/.test(hostKey))
     throw invalid('host-key', hostKey, 'a fingerprint as ssh-keygen -l prints it: SHA256:…');
   if (branch !== undefined && !isBranchName(branch)) throw invalid('branch', branch, 'the name of a branch');
@@ -167,6 +203,9 @@ export function settingsOf(url: string, flags: AddFlags, before: GitSettings | u
     username: flags.username ?? server?.username,
     statusUrl: statusUrl?.replace(/\/$/, '') ?? server?.statusUrl,
     isPrivileged: flags.privileged ?? before?.isPrivileged,
+    allowedPaths: allowedPathsOf(flags, before?.allowedPaths),
+    keptEncrypted: keptEncryptedOf(flags, before?.keptEncrypted),
+    pins: before?.pins,
     isPaused: before?.isPaused,
     build: buildOf(flags, before?.build),
     previews: previewsOf(flags, before),
@@ -180,22 +219,27 @@ function variablesOf(paths: readonly string[], { stderr }: CliContext): string {
   const sources = new Sources(diskFiles, projectPath(process.cwd()), (at, text) =>
     stderr.write(`Warning: ${printable(located(at, text))}\n`),
   );
+  const isEncrypted = (path: string) =>
+    diskFiles.stat(path)?.kind === 'file' && sopsFormatOf(Buffer.from(diskFiles.read(path, MAX_FILE_BYTES)));
+  const encrypted = new CliError('--env-file takes a plain file; commit the encrypted one as .env instead');
+  if (explained(() => paths.some((path) => isEncrypted(projectPath(resolve(path)))))) throw encrypted;
   const found = explained(() =>
     sources.variables(
       paths.map((path) => ({ path: projectPath(resolve(path)) })),
       () => undefined,
     ),
   );
-  if (found.has('sops_mac'))
-    throw new CliError('--env-file takes a plain file; commit the encrypted one as .env instead');
+  // A pipe can be read only once.
+  if (found.has('sops_mac')) throw encrypted;
   return JSON.stringify(Object.fromEntries(found));
 }
 
 export async function keysOf(name: string, flags: AddFlags, before: Keys, context: CliContext): Promise<Keys> {
-  const pair = before.sshKey ? undefined : generateDeployKey(`skein-${name}`);
+  const isKept = before.sshKey && (!flags.keyType || before.sshPublicKey?.startsWith(`ssh-${flags.keyType} `));
+  const pair = isKept ? undefined : generateDeployKey(`skein-${name}`, flags.keyType);
   return {
-    sshKey: before.sshKey ?? pair?.private,
-    sshPublicKey: before.sshPublicKey ?? pair?.public,
+    sshKey: pair?.private ?? before.sshKey,
+    sshPublicKey: pair?.public ?? before.sshPublicKey,
     ageIdentity: before.ageIdentity ?? (await generateX25519Identity()),
     token: flags.tokenFile === undefined ? before.token : readFile(flags.tokenFile, token),
     statusToken: flags.statusTokenFile === undefined ? before.statusToken : readFile(flags.statusTokenFile, token),

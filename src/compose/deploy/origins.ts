@@ -16,8 +16,8 @@ const condition = z.enum(['service_started', 'service_healthy', 'service_complet
 const originSchema = z.object({
   directory: z.string(),
   paths: z.array(z.string()).optional(),
-  /** On a workload that `skein git` has deployed. */
-  commit: z.string().optional(),
+  /** On a workload that `skein git` has deployed. `inputs` is the digest of its deployment. */
+  commit: z.object({ id: z.string(), inputs: z.string() }).optional(),
   /** The hash of what the files say about a workload's services. */
   definition: z.string().optional(),
   /** By the names of the services' objects. */

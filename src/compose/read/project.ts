@@ -34,7 +34,7 @@ export interface Project {
   readonly disabled: Entries;
   readonly lookup: Lookup;
   /** Present if the files are those of a commit: no container wrote them, and nothing else is around them. */
-  readonly commit?: string;
+  readonly commit?: { readonly id: string; readonly inputs: string };
 }
 
 export const NAMES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];

@@ -48,9 +48,17 @@ function networkOf(context: Context, key: string, definition: Field, aliases: re
   const isWanted = isExternal || exposure.offered.includes(key);
   const isShared = isWanted || definition.get('name').isSet || members.has(namespace);
   const isGranted = isShared && (exposure.mayJoin || members.has(namespace));
-  if (isWanted && !isGranted) {
+  if (isShared && !isGranted && project.commit) {
+    definition.warn('it connects to no other project until an administrator repeats skein git add');
+  } else if (isWanted && !isGranted) {
     const command = `kubectl label namespace ${namespace} ${networkLabel(name)}=${NETWORK_KINDS.other}`;
-    definition.warn(`it connects to no other project; ask an administrator to run ${command}, then run up again`);
+    definition.warn(
+      `it connects to no other project; ask an administrator to run ${command}, and the same for the namespace of the project that makes it, then run up again`,
+    );
+  } else if (isExternal && project.commit && othersOn(context, name).length === 0) {
+    definition.warn(
+      `no other project is known to be on ${quote(name)}; the project that makes it must give it that name`,
+    );
   } else if (isExternal && exposure.mayJoin && exposure.members && othersOn(context, name).length === 0) {
     definition.warn(
       `no other project is on ${quote(name)} yet; a project shares a network that has no name with --share-network`,

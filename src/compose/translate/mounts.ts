@@ -122,7 +122,9 @@ function grant(draft: Draft, section: 'secrets' | 'configs', item: Field): void 
     return;
   }
   const content = grantedContent(draft, definition);
-  const source = projectedFiles(draft, [{ path, mode, content }], isSecret || definition.has('environment'));
+  const file = definition.get('file').text();
+  const isPrivate = isSecret || definition.has('environment') || (file && draft.context.files.isSecret?.(file));
+  const source = projectedFiles(draft, [{ path, mode, content }], isPrivate === true);
   const volume = attach(draft, source, placement);
   if (needsParts(content)) draft.annotate(COPIED_VOLUMES, volume);
 }

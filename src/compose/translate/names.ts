@@ -1,6 +1,6 @@
 /** Names and labels of a project's objects. */
 export { objectName, shortHash } from '../../api/skein/compose-names.js';
-export { PROJECT_ANNOTATION, PROJECT_LABEL, SERVICE_LABEL } from '../../api/skein/compose-labels.js';
+export { ORIGIN_ANNOTATION, PROJECT_ANNOTATION, PROJECT_LABEL, SERVICE_LABEL } from '../../api/skein/compose-labels.js';
 
 /** On a pod of `skein run`, in place of the service label: its own name. No Service or workload selects it. */
 export const ONE_OFF_LABEL = 'compose.skein.dev/one-off';
@@ -9,8 +9,6 @@ export const VERSION_ANNOTATION = 'compose.skein.dev/version';
 
 /** On a workload: what `up` found out about the images of its services. */
 export const IMAGES_ANNOTATION = 'compose.skein.dev/images';
-/** On a workload or claim: what `up` notes about the files that it came from, as JSON. */
-export const ORIGIN_ANNOTATION = 'compose.skein.dev/origin';
 /** On a workload: the name of the service's earlier Job, which was still running when this replaced it. */
 export const REPLACED_JOB_ANNOTATION = 'compose.skein.dev/replaced-job';
 /** On a workload: its mounts have the project's empty directories, which earlier releases left out. */

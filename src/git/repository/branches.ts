@@ -1,14 +1,27 @@
 /** Connects to a repository, and lists its branches. An idle runner loads no more of Git than this. */
 import type { Clock } from '../../base/clock.js';
-import { systemText } from '../../cli/failure.js';
+import { errorText } from '../../base/log.js';
 import { notGit, packets, parseAddress, refused, RepositoryError, type Remote, type UploadPack } from './remote.js';
 
 const LISTING_MS = 30_000;
+const HEAD = 'symref=HEAD:refs/heads/';
 
 export interface Branches {
   /** The commit of each branch. */
   readonly heads: ReadonlyMap<string, string>;
   readonly defaultBranch: string | undefined;
+  /** The object that each tag names: a commit, or an annotated tag. */
+  readonly tags: ReadonlyMap<string, string>;
+  readonly capabilities: readonly string[];
+}
+
+function connectionText(error: unknown): string {
+  const text = errorText(error);
+  const { code = '' } = error as { code?: string };
+  // Node.js adds advice about its own flags.
+  return /SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/.test(code)
+    ? `${text.split(';', 1)[0]}; give the certificate of its authority with --ca-file`
+    : text;
 }
 
 /** Rejects with a {@link RepositoryError}. */
@@ -28,26 +41,30 @@ export async function withUploadPack<T>(
     return await Promise.race([openUploadPack(address, remote, ended.signal).then(work), late]);
   } catch (error) {
     if (error instanceof RepositoryError) throw error;
-    throw new RepositoryError('Unreachable', `${address.host}: ${systemText(error)}`);
+    throw new RepositoryError('Unreachable', `${address.host}: ${connectionText(error)}`);
   } finally {
     ended.abort();
   }
 }
 
-/** A subset of git-check-ref-format. A name becomes a path while it is fetched. */
+/** A subset of git-check-ref-format, for tags too. */
 export const isBranchName = (name: string): boolean =>
   name.length <= 200 && !/[\p{Cc} ~^:?*[\\]|\.\./u.test(name) && name.split('/').every((part) => /^[^.]/.test(part));
 
 export function branchesIn(advertisement: Buffer): Branches {
   const heads = new Map<string, string>();
-  let defaultBranch: string | undefined;
+  const tags = new Map<string, string>();
+  let capabilities: string[] = [];
   for (const [content] of packets(advertisement)) {
-    if (content.length === 0) return { heads, defaultBranch };
-    const [line = '', capabilities = ''] = content.toString().trimEnd().split('\0');
-    if (capabilities.includes('object-format=sha256')) throw refused('repositories with SHA-256 are not supported');
-    defaultBranch ??= /symref=HEAD:refs\/heads\/(\S+)/.exec(capabilities)?.[1];
-    const [, commit, name = ''] = /^([\da-f]{40}) refs\/heads\/(.+)$/.exec(line) ?? [];
-    if (commit && isBranchName(name)) heads.set(name, commit);
+    if (content.length === 0) {
+      const defaultBranch = capabilities.find((one) => one.startsWith(HEAD))?.slice(HEAD.length);
+      return { heads, defaultBranch, tags, capabilities };
+    }
+    const [line = '', offered] = content.toString().trimEnd().split('\0');
+    if (offered !== undefined) capabilities = offered.split(' ');
+    if (offered?.includes('object-format=sha256')) throw refused('repositories with SHA-256 are not supported');
+    const [, id, kind, name = ''] = /^([\da-f]{40}) refs\/(heads|tags)\/(.+)$/.exec(line) ?? [];
+    if (id && isBranchName(name)) (kind === 'heads' ? heads : tags).set(name, id);
   }
   // A list that was cut off must not pass for one without the remaining branches.
   throw notGit();

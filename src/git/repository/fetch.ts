@@ -1,22 +1,25 @@
-/** Fetches the last commit of a branch into memory. Nothing is checked out, so no name in it becomes a real path. */
+/** Fetches one commit into memory (gitprotocol-pack). Nothing is checked out, so no name in it becomes a real path. */
 import fs from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Readable } from 'node:stream';
-import { buffer } from 'node:stream/consumers';
-import { fetch, init, readBlob, readCommit, readTree, setConfig, type HttpClient } from 'isomorphic-git';
+import { indexPack, init, readBlob, readCommit, readObject } from 'isomorphic-git';
 import { oneLine } from '../../api/problems/text.js';
+import { shortCommit, TAGS } from '../../api/skein/git-sources.js';
 import type { Clock } from '../../base/clock.js';
+import { errorText } from '../../base/log.js';
 import { quote } from '../../compose/problems.js';
-import { systemText } from '../../cli/failure.js';
-import { withUploadPack } from './branches.js';
-import { checkPack, MAX_ENTRIES, MAX_UNPACKED_BYTES, tooLarge, tooMany } from './pack-limits.js';
-import { refused, RepositoryError, SERVICE_HEADER, type Remote, type UploadPack } from './remote.js';
+import { branchesIn, withUploadPack } from './branches.js';
+import { checkedPack, MAX_ENTRIES, MAX_UNPACKED_BYTES, tooLarge, tooMany } from './pack-limits.js';
+import { refused, RepositoryError, type Remote, type UploadPack } from './remote.js';
 import type { Directory, Entry } from './tree.js';
 
 const FETCH_MS = 5 * 60_000;
 const MAX_DEPTH = 64;
+/** How far back a branch is searched for a commit that the server does not send by its id. */
+export const SEARCHED_COMMITS = 100;
+const PACK = 'objects/pack/pack-fetched.pack';
+const ID_BYTES = 20;
 
 export interface Commit {
   readonly id: string;
@@ -24,37 +27,46 @@ export interface Commit {
   readonly root: Directory;
 }
 
-/** isomorphic-git speaks only HTTP, whose two bodies are those of the conversation over SSH too. */
-const asHttp = (server: UploadPack): HttpClient => ({
-  async request({ url, body }) {
-    const answer = body
-      ? await server.request(await buffer(Readable.from(body)))
-      : Buffer.concat([SERVICE_HEADER, server.advertisement]);
-    if (body) checkPack(answer);
-    const headers = { 'content-type': `application/x-git-upload-pack-${body ? 'result' : 'advertisement'}` };
-    const chunks = Readable.from(answer)[Symbol.asyncIterator]() as AsyncIterableIterator<Uint8Array>;
-    return { url, statusCode: 200, statusMessage: 'OK', headers, body: chunks };
-  },
-});
+interface Store {
+  readonly fs: typeof fs;
+  readonly gitdir: string;
+  readonly cache: object;
+}
 
-async function readAll(store: { fs: typeof fs; gitdir: string; cache: object }, id: string): Promise<Commit> {
+/** isomorphic-git's own reader refuses a whole tree for one name that Windows could not check out. */
+async function* entriesIn(store: Store, oid: string): AsyncGenerator<{ mode: number; name: string; oid: string }> {
+  const { type, object } = await readObject({ ...store, oid, format: 'content' });
+  if (type !== 'tree') throw new Error('a directory is no tree');
+  const bytes = Buffer.from(object as Uint8Array);
+  for (let start = 0; start < bytes.length;) {
+    const space = bytes.indexOf(' ', start);
+    const end = bytes.indexOf(0, space);
+    if (space < 0 || end < 0 || end + ID_BYTES >= bytes.length) throw new Error('a tree is damaged');
+    const mode = Number.parseInt(bytes.toString('latin1', start, space), 8);
+    start = end + 1 + ID_BYTES;
+    yield { mode, name: bytes.toString('utf8', space + 1, end), oid: bytes.toString('hex', end + 1, start) };
+  }
+}
+
+async function readAll(store: Store, id: string): Promise<Commit> {
   // A tree can name one object any number of times. It is read once, and counted each time.
   const known = new Map<string, { entry: Entry; count: number; bytes: number }>();
   const total = { count: 0, bytes: 0 };
-  async function read(oid: string, mode: string, depth: number): Promise<Entry> {
-    if (mode === '160000') return { kind: 'submodule' };
-    if (mode === '040000') return directory(oid, depth + 1);
+  async function read(oid: string, mode: number, depth: number): Promise<Entry> {
+    if (mode === 0o160000) return { kind: 'submodule' };
+    if (mode === 0o040000) return directory(oid, depth + 1);
     const { blob } = await readBlob({ ...store, oid });
     total.bytes += blob.length;
     const content = Buffer.from(blob.buffer, blob.byteOffset, blob.length);
-    if (mode === '120000') return { kind: 'link', target: content.toString('utf8', 0, 4_096) };
-    return { kind: 'file', mode: mode === '100755' ? 0o755 : 0o644, content };
+    if (mode === 0o120000) return { kind: 'link', target: content.toString('utf8', 0, 4_096) };
+    return { kind: 'file', mode: mode & 0o100 ? 0o755 : 0o644, content };
   }
   async function directory(tree: string, depth: number): Promise<Directory> {
     if (depth > MAX_DEPTH) throw refused(`the commit has directories deeper than ${MAX_DEPTH} levels`);
     const entries = new Map<string, Entry>();
-    for (const { path: name, oid, mode } of (await readTree({ ...store, oid: tree })).tree) {
-      if (/^\.{0,2}$|\//.test(name) || name.length > 255) throw refused(`the commit has a file named ${quote(name)}`);
+    for await (const { name, oid, mode } of entriesIn(store, tree)) {
+      if (/^\.{0,2}$|\/|^\.git$/.test(name) || name.length > 255)
+        throw refused(`the commit has a file named ${quote(name)}`);
       const [key, before] = [`${depth} ${mode} ${oid}`, { ...total }];
       const found = known.get(key) ?? {
         entry: await read(oid, mode, depth),
@@ -68,30 +80,53 @@ async function readAll(store: { fs: typeof fs; gitdir: string; cache: object }, 
     }
     return { kind: 'directory', entries };
   }
-  const { message, tree } = (await readCommit({ ...store, oid: id })).commit;
-  return { id, subject: oneLine(message.split('\n', 1)[0] ?? '', 100), root: await directory(tree, 0) };
+  // The id of an annotated tag leads to its commit.
+  const { oid, commit } = await readCommit({ ...store, oid: id });
+  const subject = oneLine(commit.message.split('\n', 1)[0] ?? '', 100);
+  return { id: oid, subject, root: await directory(commit.tree, 0) };
 }
 
-/** Rejects with a {@link RepositoryError}. */
-export async function fetchCommit(remote: Remote, branch: string, clock: Clock): Promise<Commit> {
+const packet = (line: string) => `${(line.length + 5).toString(16).padStart(4, '0')}${line}\n`;
+
+async function download(server: UploadPack, branch: string, pinned: string | undefined) {
+  const { heads, tags, capabilities } = branchesIn(server.advertisement);
+  const tag = pinned?.startsWith(TAGS) ? pinned.slice(TAGS.length) : undefined;
+  const id = tag === undefined ? (pinned ?? heads.get(branch)) : tags.get(tag);
+  if (!id) throw refused(`the repository has no ${tag === undefined ? `branch ${branch}` : `tag ${tag}`}`);
+  const isOffered =
+    [...heads.values(), ...tags.values()].includes(id) || capabilities.includes('allow-reachable-sha1-in-want');
+  const wanted = isOffered ? id : heads.get(branch);
+  if (!wanted) throw refused(`the repository has no branch ${branch}`);
+  const chosen = ['side-band-64k', 'ofs-delta', 'no-progress'].filter((one) => capabilities.includes(one));
+  const request = [
+    packet(['want', wanted, ...chosen, 'agent=git/skein'].join(' ')),
+    packet(`deepen ${isOffered ? 1 : SEARCHED_COMMITS}`),
+    '0000',
+    packet('done'),
+  ];
+  try {
+    return { id, pack: checkedPack(await server.request(Buffer.from(request.join('')))) };
+  } catch (error) {
+    const isUnknown = id === pinned && error instanceof RepositoryError && error.reason === 'Denied';
+    throw isUnknown ? refused(`the commit ${shortCommit(id)} cannot be fetched: ${error.message}`) : error;
+  }
+}
+
+/**
+ * The last commit of the branch, unless `pinned` has the id of another, or the whole name of a tag. Rejects with a
+ * {@link RepositoryError}.
+ */
+export async function fetchCommit(remote: Remote, branch: string, clock: Clock, pinned?: string): Promise<Commit> {
   const store = { fs, gitdir: await mkdtemp(join(tmpdir(), 'skein-git-')), cache: {} };
   try {
     await init({ ...store, bare: true });
-    await setConfig({ ...store, path: 'remote.origin.fetch', value: '+refs/heads/*:refs/remotes/origin/*' });
-    // The whole name is given, because a tag of the same name would come first.
-    const wanted = {
-      url: 'https://repository.invalid/',
-      remoteRef: `refs/heads/${branch}`,
-      singleBranch: true,
-      depth: 1,
-    };
-    const { fetchHead } = await withUploadPack(remote, clock, FETCH_MS, (server) =>
-      fetch({ ...store, ...wanted, http: asHttp(server) }),
-    );
-    if (!fetchHead) throw refused('the repository is empty');
-    return await readAll(store, fetchHead);
+    const { id, pack } = await withUploadPack(remote, clock, FETCH_MS, (server) => download(server, branch, pinned));
+    await writeFile(join(store.gitdir, PACK), pack);
+    const { oids } = await indexPack({ ...store, dir: store.gitdir, filepath: PACK });
+    if (oids.includes(id)) return await readAll(store, id);
+    throw refused(`${shortCommit(id)} is not among the last ${SEARCHED_COMMITS} commits of ${branch}; give it a tag`);
   } catch (error) {
-    throw error instanceof RepositoryError ? error : refused(`the commit cannot be read: ${systemText(error)}`);
+    throw error instanceof RepositoryError ? error : refused(`the commit cannot be read: ${errorText(error)}`);
   } finally {
     await rm(store.gitdir, { recursive: true, force: true });
   }

@@ -19,10 +19,12 @@ function refusal(status: number, hasToken: boolean): RepositoryError {
   const text = `the server answers with status ${status}`;
   if (status >= 300 && status < 400)
     return new RepositoryError('Denied', `${text}, a redirect; use the final address, which usually ends in .git`);
+  if (status === 429)
+    return new RepositoryError('Limited', `${text}; give ${hasToken ? 'a longer --interval' : '--token-file'}`);
   if (![401, 403, 404].includes(status)) return new RepositoryError('Unreachable', text);
   return new RepositoryError(
     'Denied',
-    `${text}; check the address${hasToken ? ' and the token' : ', or give --token-file'}`,
+    `${text}; check the address${hasToken ? ', the token, and the --username that the forge wants for it' : ', or give --token-file'}`,
   );
 }
 

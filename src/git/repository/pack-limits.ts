@@ -2,6 +2,7 @@
  * Measures a pack before isomorphic-git reads it (gitformat-pack). That library unpacks every object in memory without
  * a limit, and a pack of one megabyte can hold a gigabyte.
  */
+import { createHash } from 'node:crypto';
 import { inflateSync, type Zlib } from 'node:zlib';
 import { packets, refused, RepositoryError } from './remote.js';
 
@@ -11,6 +12,7 @@ export const MAX_OBJECT_BYTES = 64 * 2 ** 20;
 const [TREE, OFFSET_DELTA, REFERENCE_DELTA] = [2, 6, 7];
 const MAX_TREE_BYTES = 4 * 2 ** 20;
 const DATA_BAND = 1;
+const CHECKSUM_BYTES = 20;
 
 export const tooMany = () => refused(`the commit has more than ${MAX_ENTRIES} files and directories`);
 export const tooLarge = () => refused(`the commit has more than ${MAX_UNPACKED_BYTES / 2 ** 20} MiB of files`);
@@ -47,13 +49,16 @@ function measure(pack: Buffer): void {
   }
 }
 
-/** Throws unless the pack in this answer of `git upload-pack` is within the limits. */
-export function checkPack(answer: Buffer): void {
+/** The pack in an answer of `git upload-pack`. Throws unless it is within the limits. */
+export function checkedPack(answer: Buffer): Buffer {
   const pack = Buffer.allocUnsafe(answer.length);
   let length = 0;
   for (const [content] of packets(answer)) if (content[0] === DATA_BAND) length += content.copy(pack, length, 1);
   try {
     measure(pack.subarray(0, length));
+    const sum = createHash('sha1').update(pack.subarray(0, length - CHECKSUM_BYTES));
+    if (!sum.digest().equals(pack.subarray(length - CHECKSUM_BYTES, length))) throw new RangeError('a wrong checksum');
+    return pack.subarray(0, length);
   } catch (error) {
     throw error instanceof RepositoryError
       ? error

@@ -1,13 +1,13 @@
 /** Where a repository is, and what its two transports have in common (gitprotocol-pack, version 0). */
-import { CliError, UsageError } from '../../cli/failure.js';
+import { DeployError } from '../../compose/deploy/environment.js';
 
 export const MAX_PACK_BYTES = 100 * 2 ** 20;
 export const MAX_LISTING_BYTES = 8 * 2 ** 20;
 
 /** A `Refused` repository has to change; the other reasons may pass by themselves. */
-export type Reason = 'Unreachable' | 'Denied' | 'UnknownHost' | 'ChangedHost' | 'Refused';
+export type Reason = 'Unreachable' | 'Limited' | 'Denied' | 'UnknownHost' | 'ChangedHost' | 'Refused';
 
-export class RepositoryError extends CliError {
+export class RepositoryError extends DeployError {
   constructor(
     readonly reason: Reason,
     message: string,
@@ -29,9 +29,11 @@ export interface Address {
   readonly path: string;
 }
 
+export class AddressError extends DeployError {}
+
 /** No error repeats the text, which may contain a token. */
 export function parseAddress(text: string): Address {
-  const malformed = new UsageError(
+  const malformed = new AddressError(
     'the repository must be https://HOST/PATH, USER@HOST:PATH or ssh://USER@HOST:PORT/PATH',
   );
   if (text.length > 1_000 || /[\s\p{Cc}'?#]/u.test(text)) throw malformed;
@@ -43,7 +45,7 @@ export function parseAddress(text: string): Address {
   if (!URL.canParse(text)) throw malformed;
   const { protocol, username, password, hostname: host, port, pathname } = new URL(text);
   if (password || (username && protocol !== 'ssh:'))
-    throw new UsageError('the address must not contain credentials; use --token-file and --username');
+    throw new AddressError('the address must not contain credentials; use --token-file and --username');
   if (!host || pathname.length < 2) throw malformed;
   if (protocol === 'https:')
     return { protocol: 'https', user: '', host, port: Number(port || 443), path: pathname.replace(/\/$/, '') };
@@ -77,6 +79,10 @@ export const SERVICE_HEADER = Buffer.from('001e# service=git-upload-pack\n0000')
 export const notGit = (): RepositoryError =>
   new RepositoryError('Unreachable', "the server's answer is not that of Git");
 
+/** Only its words tell a limit on requests from another refusal. */
+export const complaintError = (text: string): RepositoryError =>
+  new RepositoryError(/rate.?limit|too many/i.test(text) ? 'Limited' : 'Denied', `the server says: ${text.trim()}`);
+
 /** Yields the content of each complete packet with the offset of its end. A flush is empty. */
 export function* packets(bytes: Buffer): Generator<[content: Buffer, end: number]> {
   for (let start = 0; start + 4 <= bytes.length;) {
@@ -85,8 +91,7 @@ export function* packets(bytes: Buffer): Generator<[content: Buffer, end: number
     const end = start + Math.max(4, Number.parseInt(length, 16));
     if (end > bytes.length) return;
     const content = bytes.subarray(start + 4, end);
-    if (content.toString('latin1', 0, 4) === 'ERR ')
-      throw new RepositoryError('Denied', `the server says: ${content.toString('utf8', 4, 300).trim()}`);
+    if (content.toString('latin1', 0, 4) === 'ERR ') throw complaintError(content.toString('utf8', 4, 300));
     yield [content, end];
     start = end;
   }

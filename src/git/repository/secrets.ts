@@ -1,15 +1,19 @@
-/** A commit with its secrets decrypted: dotenv files of SOPS, and each `NAME.age`, which also appears as `NAME`. */
+/** A commit with its secrets decrypted: the files of SOPS, and each `NAME.age`, which also appears as `NAME`. */
 import { armor, Decrypter, identityToRecipient } from 'age-encryption';
 import { decodeText } from '../../base/text.js';
 import { MAX_FILE_BYTES } from '../../compose/read/budget.js';
-import { DecryptionError, decryptSops, isSopsFile } from './sops.js';
+import { sopsFormatOf, type SopsFormat } from '../../compose/read/sops-format.js';
+import { decryptSops } from '../sops/decrypt.js';
+import { DecryptionError } from '../sops/values.js';
+import { matchesWildcard } from '../wildcards.js';
 import type { Directory, Entry, File } from './tree.js';
 
 export const MAX_ENCRYPTED_FILES = 500;
 /** Each recipient in a header costs a key exchange. This has room for about forty. */
 const MAX_HEADER_BYTES = 4_096;
 
-export async function decryptTree(root: Directory, identity: string): Promise<Directory> {
+/** The files whose paths match one of the `kept` patterns stay encrypted. */
+export async function decryptTree(root: Directory, identity: string, kept: readonly string[] = []): Promise<Directory> {
   const recipient = await identityToRecipient(identity);
   const decrypter = new Decrypter();
   decrypter.addIdentity(identity);
@@ -23,17 +27,17 @@ export async function decryptTree(root: Directory, identity: string): Promise<Di
     return decrypter.decrypt(bytes);
   }
 
-  async function decrypt(file: File, isAge: boolean): Promise<File> {
+  async function decrypt(file: File, name: string, format: SopsFormat | 'age'): Promise<File> {
     try {
       if (++count > MAX_ENCRYPTED_FILES)
         throw new DecryptionError(`the commit has more than ${MAX_ENCRYPTED_FILES} encrypted files`);
       if (file.content.length > MAX_FILE_BYTES) throw new DecryptionError('it is larger than 1 MiB');
-      if (isAge) {
+      if (format === 'age') {
         const content = Buffer.from(await unwrap(file.content));
         return { ...file, content, secrets: [content.toString()] };
       }
-      const { text, secrets } = await decryptSops(decodeText(file.content), recipient, unwrap);
-      return { ...file, content: Buffer.from(text), secrets };
+      const text = decodeText(file.content);
+      return { ...file, ...(await decryptSops({ name, format, text }, { name: recipient, unwrap })) };
     } catch (error) {
       return {
         ...file,
@@ -42,17 +46,18 @@ export async function decryptTree(root: Directory, identity: string): Promise<Di
     }
   }
 
-  async function walk(directory: Directory): Promise<Directory> {
+  async function walk(directory: Directory, prefix: string): Promise<Directory> {
     const entries = new Map<string, Entry>(directory.entries);
     for (const [name, entry] of directory.entries) {
-      if (entry.kind === 'directory') entries.set(name, await walk(entry));
-      if (entry.kind !== 'file') continue;
-      if (/[^.]\.age$/.test(name)) {
-        const decrypted = await decrypt(entry, true);
-        entries.set(name, decrypted).set(name.slice(0, -'.age'.length), decrypted);
-      } else if (isSopsFile(entry.content)) entries.set(name, await decrypt(entry, false));
+      if (entry.kind === 'directory') entries.set(name, await walk(entry, `${prefix}${name}/`));
+      if (entry.kind !== 'file' || kept.some((pattern) => matchesWildcard(pattern, prefix + name))) continue;
+      const format = /[^.]\.age$/.test(name) ? 'age' : sopsFormatOf(entry.content);
+      if (!format) continue;
+      const decrypted = await decrypt(entry, name, format);
+      entries.set(name, decrypted);
+      if (format === 'age') entries.set(name.slice(0, -'.age'.length), decrypted);
     }
     return { kind: 'directory', entries };
   }
-  return walk(root);
+  return walk(root, '');
 }

@@ -1,8 +1,9 @@
 /** Git over SSH. The deploy key is offered only to a server that has shown the pinned host key. */
 import { createHash } from 'node:crypto';
-import ssh2, { type Client, type ClientChannel } from 'ssh2';
+import ssh2, { type Client, type ClientChannel, type ServerHostKeyAlgorithm } from 'ssh2';
 import {
   collect,
+  complaintError,
   MAX_LISTING_BYTES,
   MAX_PACK_BYTES,
   packets,
@@ -12,7 +13,22 @@ import {
   type UploadPack,
 } from './remote.js';
 
-export function generateDeployKey(comment: string): { readonly private: string; readonly public: string } {
+export type KeyType = 'ed25519' | 'rsa';
+
+/** A server shows one key in a handshake, and the pinned one may be of another kind. Undefined takes the best. */
+const HOST_KEYS: readonly (ServerHostKeyAlgorithm[] | undefined)[] = [
+  undefined,
+  ['rsa-sha2-512', 'rsa-sha2-256', 'ssh-rsa'],
+  ['ecdsa-sha2-nistp256', 'ecdsa-sha2-nistp384', 'ecdsa-sha2-nistp521'],
+];
+/** The kind that matched last is tried first, because servers ban clients that break off handshakes. */
+let lastHostKeys = HOST_KEYS[0];
+
+export function generateDeployKey(
+  comment: string,
+  type: KeyType = 'ed25519',
+): { readonly private: string; readonly public: string } {
+  if (type === 'rsa') return ssh2.utils.generateKeyPairSync('rsa', { bits: 3072, comment });
   for (;;) {
     const pair = ssh2.utils.generateKeyPairSync('ed25519', { comment });
     // ssh2 drops the leading zero byte that one public key in 256 has, and then cannot read the key.
@@ -29,11 +45,21 @@ function hostRefusal(host: string, key: Buffer, pinned: string | undefined): Rep
   return new RepositoryError('ChangedHost', `the host key of ${host} is ${shown}, not ${pinned}; ${advice}`);
 }
 
-const startProgram = (client: Client, { host, port, user, path }: Address, { hostKey, sshKey = '' }: Remote) =>
+function withAdvice(error: Error): Error {
+  if (!error.message.includes('no matching key exchange')) return error;
+  return new Error('the server allows no key exchange that the runner has; allow curve25519-sha256, or use HTTPS');
+}
+
+const startProgram = (
+  client: Client,
+  { host, port, user, path }: Address,
+  { hostKey, sshKey = '' }: Remote,
+  serverHostKey: ServerHostKeyAlgorithm[] | undefined,
+) =>
   new Promise<ClientChannel>((resolve, reject) => {
     const denied = new RepositoryError('Denied', `${host} does not accept the deploy key`);
     client
-      .on('error', (error) => reject(error.level === 'client-authentication' ? denied : error))
+      .on('error', (error) => reject(error.level === 'client-authentication' ? denied : withAdvice(error)))
       .on('close', () => reject(new Error('the connection was closed')))
       // An address has no quotes.
       .on('ready', () =>
@@ -44,7 +70,7 @@ const startProgram = (client: Client, { host, port, user, path }: Address, { hos
         port,
         username: user,
         privateKey: sshKey,
-        algorithms: { compress: ['none'] },
+        algorithms: { compress: ['none'], ...(serverHostKey && { serverHostKey }) },
         hostVerifier(key: Buffer) {
           const refusal = hostRefusal(host, key, hostKey);
           if (refusal) reject(refusal);
@@ -53,11 +79,26 @@ const startProgram = (client: Client, { host, port, user, path }: Address, { hos
       });
   });
 
+async function connect(address: Address, remote: Remote, signal: AbortSignal): Promise<ClientChannel> {
+  const failures: unknown[] = [];
+  for (const kinds of new Set([remote.hostKey ? lastHostKeys : undefined, ...HOST_KEYS])) {
+    signal.throwIfAborted();
+    const client = new ssh2.Client();
+    signal.addEventListener('abort', () => client.destroy(), { once: true });
+    const outcome = await startProgram(client, address, remote, kinds).catch((error: unknown) => error as Error);
+    const reason = outcome instanceof RepositoryError ? outcome.reason : undefined;
+    if (!(outcome instanceof Error) || reason === 'Denied') lastHostKeys = kinds;
+    if (!(outcome instanceof Error)) return outcome;
+    // A server may have no key of the other kinds.
+    if (reason !== 'ChangedHost' && (reason || !kinds)) throw outcome;
+    if (!kinds) failures.push(outcome);
+  }
+  throw failures[0];
+}
+
 /** The connection lasts until the signal aborts. */
 export async function openUploadPack(address: Address, remote: Remote, signal: AbortSignal): Promise<UploadPack> {
-  const client = new ssh2.Client();
-  signal.addEventListener('abort', () => client.destroy(), { once: true });
-  const channel = await startProgram(client, address, remote);
+  const channel = await connect(address, remote, signal);
   let complaint = '';
   channel.stderr.on('data', (chunk: Buffer) => (complaint = `${complaint}${chunk.toString()}`.slice(0, 300)));
   const chunks = () => channel.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
@@ -68,7 +109,7 @@ export async function openUploadPack(address: Address, remote: Remote, signal: A
     return isComplete;
   });
   if (!isComplete && !complaint) throw new Error('the connection was closed');
-  if (!isComplete) throw new RepositoryError('Denied', `the server says: ${complaint.trim()}`);
+  if (!isComplete) throw complaintError(complaint);
   function request(body: Buffer): Promise<Buffer> {
     channel.end(body);
     return collect(chunks(), MAX_PACK_BYTES);

@@ -29,7 +29,8 @@ export const submoduleError = (path: string) =>
   new ComposeError(`${quote(path)} is a submodule, which is not supported`);
 
 export function contentOf({ content, error }: File, path: string): Buffer {
-  if (error !== undefined) throw new ComposeError(`${quote(path)} cannot be decrypted: ${error}`);
+  const advice = 'if the application decrypts it itself, give skein git add --keep-encrypted with its path';
+  if (error !== undefined) throw new ComposeError(`${quote(path)} cannot be decrypted: ${error}; ${advice}`);
   if (content.toString('latin1', 0, LFS_POINTER.length) === LFS_POINTER)
     throw new ComposeError(`${quote(path)} is in Git LFS, which is not supported`);
   return content;
@@ -40,13 +41,27 @@ export class TreeFiles implements Files {
   /** The secrets in the decrypted files that have been read. */
   readonly secrets = new Set<string>();
 
+  private readonly added = new Map<string, File>();
+
   /** `top` is the absolute path at which the repository appears. */
   constructor(
     private readonly root: Directory,
     readonly top: string,
   ) {}
 
+  /** The file is there for whoever names its path, but a copy of its directory does not get it. */
+  add(path: string, file: File): void {
+    this.added.set(path, file);
+  }
+
+  isSecret(path: string): boolean {
+    const entry = this.find(path)?.entry;
+    return entry?.kind === 'file' && entry.secrets !== undefined;
+  }
+
   find(path: string): { readonly entry: File | Directory; readonly realPath: string } | undefined {
+    const added = this.added.get(path);
+    if (added) return { entry: added, realPath: path };
     const relative = posix.relative(this.top, path);
     const leaves = () => new ComposeError(`${quote(relative)} leads out of the repository`);
     const ahead = relative.split('/').reverse();

@@ -1,14 +1,29 @@
 /** Shows a deployment's result beside its commit, at GitHub, GitLab, Gitea or Forgejo. */
-import type { GitDeployment, GitSettings } from '../../api/skein/git-sources.js';
+import type { GitDeployment, GitResult, GitSettings } from '../../api/skein/git-sources.js';
 import { httpsFetch } from '../../platform/net/https-fetch.js';
-import { systemText } from '../../cli/failure.js';
 import { parseAddress } from '../repository/remote.js';
-import type { Run } from './context.js';
+import { failureText, type Run } from './context.js';
+
+/** These forges offer SSH on port 443 under another name. */
+const SSH_ALIASES = new Map([
+  ['ssh.github.com', 'github.com'],
+  ['altssh.gitlab.com', 'gitlab.com'],
+]);
+
+type Outcome = Pick<GitDeployment, 'commit' | 'namespace' | 'urls'> & { readonly result: GitResult | 'Superseded' };
+
+function stateOf({ result }: Outcome, isGitLab: boolean): string {
+  if (result === 'Deployed') return 'success';
+  if (result === 'Deploying') return 'pending';
+  if (result === 'Superseded') return isGitLab ? 'canceled' : 'error';
+  return isGitLab ? 'failed' : 'failure';
+}
 
 /** Everyone who may read the repository sees a status, so it has no text from the deployment. */
-export function statusRequest(source: string, settings: GitSettings, deployment: GitDeployment) {
+export function statusRequest(source: string, settings: GitSettings, deployment: Outcome) {
   const { commit, result, namespace, urls } = deployment;
-  const { protocol, host, port, path } = parseAddress(settings.url);
+  const { protocol, host: written, port, path } = parseAddress(settings.url);
+  const host = SSH_ALIASES.get(written) ?? written;
   const own = `https://${host}${protocol === 'https' ? `:${port}` : ''}/api/${host.includes('gitlab') ? 'v4' : 'v1'}`;
   const api = settings.statusUrl ?? (host === 'github.com' ? 'https://api.github.com' : own);
   const isGitLab = api.endsWith('/v4');
@@ -16,9 +31,8 @@ export function statusRequest(source: string, settings: GitSettings, deployment:
   const project = isGitLab
     ? `projects/${encodeURIComponent(repository)}`
     : `repos/${repository.split('/').slice(-2).join('/')}`;
-  const failed = isGitLab ? 'failed' : 'failure';
   const body = {
-    state: result === 'Deployed' ? 'success' : result === 'Deploying' ? 'pending' : failed,
+    state: stateOf(deployment, isGitLab),
     context: `skein/${settings.previews ? source : namespace}`,
     description: result === 'Deployed' ? result : `${result}; see skein git logs ${source}`,
     target_url: result === 'Deployed' ? urls?.find((url) => !url.includes('*')) : undefined,
@@ -29,7 +43,7 @@ export function statusRequest(source: string, settings: GitSettings, deployment:
 /** A failure is only logged. */
 export async function postCommitStatus(
   { source, settings, keys, clock }: Run,
-  deployment: GitDeployment,
+  deployment: Outcome,
   log: { write(text: string): unknown },
 ): Promise<void> {
   if (!keys.statusToken) return;
@@ -42,7 +56,15 @@ export async function postCommitStatus(
   const fetch = httpsFetch(clock, { ca: settings.ca, timeoutMs: 10_000, maxBytes: 65_536 });
   const failure = await fetch(url, { method: 'POST', headers, body: JSON.stringify(body) }).then(
     ({ ok, status }) => (ok ? undefined : `${url} answers with status ${status}`),
-    systemText,
+    failureText,
   );
   if (failure) log.write(`Warning: the commit's status was not set: ${failure}\n`);
+}
+
+export const isPending = ({ result }: GitDeployment): boolean => result === 'Deploying' || result === 'Waiting';
+
+/** Ends the status of a deployment that will not be finished. At GitLab, its pipeline would run for ever. */
+export async function abandon(run: Run, deployment: GitDeployment | undefined): Promise<void> {
+  if (deployment && isPending(deployment))
+    await postCommitStatus(run, { ...deployment, result: 'Superseded' }, run.stdout);
 }

@@ -2,8 +2,19 @@
 import { CONFIGMAPS } from '../../api/resource.js';
 import { dataOf, STATUS, type GitDeployment, type GitSettings, type GitStatus } from '../../api/skein/git-sources.js';
 import type { Clock } from '../../base/clock.js';
-import type { TextSink } from '../../cli/context.js';
 import type { GitSource, Keys } from '../source.js';
+
+export interface TextSink {
+  write(text: string): unknown;
+}
+
+/** What the runner gets from the program that starts it. */
+export interface Process {
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly clock: Clock;
+  readonly stderr: TextSink;
+  readonly onInterrupt?: (listener: () => void) => unknown;
+}
 
 export interface Run {
   readonly source: GitSource;
@@ -15,6 +26,8 @@ export interface Run {
   /** Resolves while this runner has the Lease. Every write waits for it. */
   readonly confirm: () => Promise<void>;
 }
+
+export const failureText = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 export class StatusWriter {
   constructor(

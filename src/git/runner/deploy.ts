@@ -1,27 +1,36 @@
 /** Runs `up` for one project of a commit if it needs that, and records the outcome. */
 import { ApiError } from '../../api/errors.js';
+import type { KubeObject } from '../../api/object.js';
 import { oneLine } from '../../api/problems/text.js';
 import { CONFIGMAPS } from '../../api/resource.js';
 import { shortHash } from '../../api/skein/compose-names.js';
-import { dataOf, REPORT, shortCommit, type GitDeployment, type GitSettings } from '../../api/skein/git-sources.js';
+import { departureOf, servicesLeftBy } from '../../api/skein/git-running.js';
+import {
+  dataOf,
+  pinText,
+  REPORT,
+  shortCommit,
+  type GitDeployment,
+  type GitSettings,
+} from '../../api/skein/git-sources.js';
 import { systemRandom } from '../../base/random.js';
-import { PullError, ReportedError } from '../../compose/deploy/environment.js';
+import { DeployError, PullError, ReportedError } from '../../compose/deploy/environment.js';
 import { observe } from '../../compose/deploy/observe.js';
-import { ProjectClient } from '../../compose/deploy/project-client.js';
+import { isWorkload, ProjectClient } from '../../compose/deploy/project-client.js';
 import type { Source } from '../../compose/deploy/resolve.js';
 import type { Session } from '../../compose/deploy/session.js';
 import { up } from '../../compose/deploy/up.js';
 import { ComposeError } from '../../compose/problems.js';
 import { translate } from '../../compose/translate/translate.js';
 import type { DataWarning } from '../../compose/warnings.js';
-import { CliError, describeFailure } from '../../cli/failure.js';
 import type { TreeFiles } from '../repository/tree.js';
 import { BuilderUnavailable, buildImage, isInRegistry } from './builds.js';
-import { postCommitStatus } from './commit-status.js';
-import type { Run } from './context.js';
+import { abandon, isPending, postCommitStatus } from './commit-status.js';
+import { failureText, type Run } from './context.js';
 import { dataWarnings } from './data-warnings.js';
+import { historyAfter } from './history.js';
 import { DeploymentLog, maskOf } from './log.js';
-import { checkPodSecurity } from './pod-security.js';
+import { adviceFor, checkHostPaths, checkPodSecurity, closingPorts } from './pod-security.js';
 import { filesOf, inputsOf, readAt, type Inputs, type Place, type Revision } from './projects.js';
 
 /** How long a deployment waits for an image that CI may still be building. */
@@ -32,23 +41,34 @@ const MAX_WARNINGS = 200;
 export interface Target extends Place {
   readonly name: string;
   readonly namespace: string;
+  /** The commit or tag that the user has chosen in place of the branch. */
+  readonly pin?: string | undefined;
 }
 
 type Prepared = ReturnType<typeof readAt> & Inputs & { readonly files: TreeFiles };
 
-class Held extends CliError {}
+class Held extends DeployError {}
 
 /** Whether a deployment runs again although its files are the same. */
-export function runsAgain({ result, sync: answered }: GitDeployment, { sync }: GitSettings): boolean {
+export function runsAgain({ result, namespace, sync: answered }: GitDeployment, { sync }: GitSettings): boolean {
   if (result === 'Deploying' || result === 'Waiting') return true;
-  return answered !== sync.number && (result !== 'Deployed' || sync.isForced === true);
+  const isForced = sync.isForced === true || sync.forced?.includes(namespace) === true;
+  return answered !== sync.number && (result !== 'Deployed' || isForced);
 }
-
-export const failureText = (error: unknown): string =>
-  error instanceof ComposeError ? error.message : describeFailure(error).text.replace(/^error: /, '');
 
 const mayPass = (error: unknown) =>
   error instanceof PullError || error instanceof BuilderUnavailable || (error instanceof ApiError && error.code >= 429);
+
+const workloadsOf = async ({ source, clock }: Run, { name, namespace }: Target) =>
+  (await new ProjectClient(source.client, clock, name, namespace).running()).filter(isWorkload);
+
+/** Whether a request to pull tags again applies. It does not undo what a user has done by hand. */
+async function pullsAgain(run: Run, target: Target, before: GitDeployment): Promise<boolean> {
+  const { sync } = run.settings;
+  if (!sync.pulls || !before.pulls || before.sync === sync.number || run.status.current.sync === sync.number)
+    return false;
+  return departureOf(before, await workloadsOf(run, target)) === undefined;
+}
 
 class Attempt {
   /** The failure of a rollout, which `up` reports before it rolls back. */
@@ -63,11 +83,13 @@ class Attempt {
     private state: GitDeployment,
   ) {}
 
-  async perform(prepared: Prepared | ComposeError, isRepeated: boolean): Promise<void> {
-    const { commit, branch, subject } = this.state;
-    this.log.write(`Deploying ${shortCommit(commit)} of ${branch}: ${subject}\n`);
+  async perform(prepared: Prepared | ComposeError, isAnnounced: boolean): Promise<void> {
+    const { commit, branch, subject, pin } = this.state;
+    this.log.write(
+      `Deploying ${shortCommit(commit)} ${pin ? `(pinned to ${pinText(pin)})` : `of ${branch}`}: ${subject}\n`,
+    );
     await this.save({});
-    if (!isRepeated) await postCommitStatus(this.run, this.state, this.log);
+    if (!isAnnounced) await postCommitStatus(this.run, this.state, this.log);
     const cancel = this.run.clock.interval(REPORT_MS, () => void this.report());
     const outcome = await (prepared instanceof ComposeError ? Promise.reject(prepared) : this.up(prepared))
       .catch((error: unknown) => this.outcomeOf(error))
@@ -81,7 +103,7 @@ class Attempt {
     const message = oneLine(this.log.mask(failureText(cause)).split('\n', 1)[0] ?? '', 400);
     if (error instanceof Held) {
       const command = `skein git sync ${this.run.source.name} --accept`;
-      this.log.write(`Nothing was changed, because a warning about data is new. If it is intended, run ${command}\n`);
+      this.log.write(`Nothing was changed, because of a new warning. If it is intended, run ${command}\n`);
       return { result: 'Held', message };
     }
     if (cause === error) this.log.write(`error: ${error instanceof PullError ? message : failureText(error)}\n`);
@@ -90,7 +112,8 @@ class Attempt {
     return { result: 'Waiting', message };
   }
 
-  private async up({ project, warnings, files, builds }: Prepared): Promise<Partial<GitDeployment>> {
+  private async up({ project: read, warnings, files, builds, digest }: Prepared): Promise<Partial<GitDeployment>> {
+    const project = { ...read, commit: { id: this.state.commit, inputs: digest } };
     const [{ storageClass, previews }, { namespace }] = [this.run.settings, this.target];
     const source: Source = {
       project,
@@ -104,16 +127,32 @@ class Attempt {
       build: (wanted) => this.build(builds.filter(({ service }) => wanted.some((one) => one.service === service))),
     };
     const session = this.session();
-    const draft = source.translate(await observe(session.client));
-    const advice = previews ? 'override that in compose.preview.yaml' : 'skein git add --privileged allows that';
-    await checkPodSecurity(session.client, draft, advice);
-    const request = { services: [], deps: true, recreate: 'changed', undo: 'if-safe', removeOrphans: true } as const;
-    await up(session, source, {
-      ...request,
-      warnings,
-      approve: async (found) => (previews ? undefined : this.approve(found)),
+    const observed = await observe(session.client);
+    const draft = source.translate(observed);
+    const { name } = this.run.source;
+    const advice = (workload: KubeObject) =>
+      previews ? 'override that in compose.preview.yaml' : adviceFor(name, workload, observed.exposure?.access);
+    checkHostPaths(draft, files.top);
+    await checkPodSecurity(session.client, draft, advice).catch((error: unknown) => {
+      // A variable that is not set may be the cause.
+      for (const line of warnings.lines()) this.log.write(`${line}\n`);
+      throw error;
     });
-    return { result: 'Deployed', urls: draft.services.flatMap(({ urls }) => urls.map(this.log.mask)).slice(0, 5) };
+    const closing = (await closingPorts(session.client, draft, observed)).map((text) => ({
+      text: `${text}; skein git add ${name} keeps it open`,
+      furtherPlaces: [],
+    }));
+    for (const { text } of closing) this.log.write(`Warning: ${text}\n`);
+    const approve = async (found: readonly DataWarning[]) =>
+      previews ? undefined : this.approve([...found, ...closing]);
+    const request = { services: [], deps: true, recreate: 'changed', undo: 'if-safe', removeOrphans: true } as const;
+    await up(session, source, { ...request, warnings, approve });
+    return {
+      result: 'Deployed',
+      urls: draft.services.flatMap(({ urls }) => urls.map(this.log.mask)).slice(0, 5),
+      pulls: draft.services.some(({ images }) => images.some(({ pull }) => pull === 'always')),
+      left: servicesLeftBy(digest, await workloadsOf(this.run, this.target)),
+    };
   }
 
   private session(): Session {
@@ -140,7 +179,8 @@ class Attempt {
   private async approve(warnings: readonly DataWarning[]): Promise<void> {
     const { settings, status } = this.run;
     const found = dataWarnings(this.target.namespace, warnings, this.log.mask);
-    if (found.size > MAX_WARNINGS) throw new CliError(`the project has more than ${MAX_WARNINGS} warnings about data`);
+    if (found.size > MAX_WARNINGS)
+      throw new DeployError(`the project has more than ${MAX_WARNINGS} warnings about data`);
     // A request that has been answered accepts nothing in later commits.
     const requested = settings.sync.number === status.current.sync ? [] : (settings.sync.accepted ?? []);
     const accepted = new Set([...(this.state.accepted ?? []), ...requested]);
@@ -216,19 +256,37 @@ export async function deploy(run: Run, revision: Revision, target: Target): Prom
   const mask = maskOf(run.keys, files.secrets);
   const digest = prepared instanceof ComposeError ? shortHash(mask(prepared.message)) : prepared.digest;
   const head = settings.previews && commit;
-  if (before?.digest === digest && !runsAgain(before, settings)) {
-    if (before.head === head) return;
-    // The new commit has the same preview.
-    await postCommitStatus(run, { ...before, commit }, run.stdout);
-    return status.set(namespace, { ...before, head });
+  const { pin } = target;
+  const isSame = before?.digest === digest && before.pin === pin;
+  if (isSame && !runsAgain(before, settings) && !(await pullsAgain(run, target, before))) {
+    const last = settings.previews ? before.head : status.current.commit;
+    // The new commit changes nothing, so it has the same result.
+    if (!pin && commit !== last && commit !== before.commit)
+      await postCommitStatus(run, { ...before, commit }, run.stdout);
+    return before.head === head ? undefined : status.set(namespace, { ...before, head });
   }
-  const isRepeated = before?.digest === digest && before.sync === settings.sync.number;
+  if (before?.commit !== commit) await abandon(run, before);
+  const isRepeated = isSame && before.sync === settings.sync.number;
   const log = new DeploymentLog(clock.nowMs(), mask, (line) => run.stdout.write(`${namespace}: ${line}`));
-  const { accepted, built, urls } = before ?? {};
-  const sinceMs = isRepeated ? before.sinceMs : clock.nowMs();
-  const state = { namespace, branch, commit, subject, digest, sinceMs, accepted, built, urls, slug, head };
-  await new Attempt(run, target, log, { ...state, result: 'Deploying', sync: settings.sync.number }).perform(
-    prepared,
-    isRepeated,
-  );
+  const { accepted, built, urls, left } = before ?? {};
+  const state: GitDeployment = {
+    namespace,
+    branch,
+    commit,
+    subject,
+    digest,
+    slug,
+    head,
+    pin,
+    accepted,
+    built,
+    urls,
+    left,
+    result: 'Deploying',
+    sync: settings.sync.number,
+    sinceMs: isRepeated ? before.sinceMs : clock.nowMs(),
+    history: historyAfter(before, commit),
+  };
+  // GitLab refuses a second `pending`.
+  await new Attempt(run, target, log, state).perform(prepared, before?.commit === commit && isPending(before));
 }

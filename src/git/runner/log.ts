@@ -1,5 +1,6 @@
 /** The log of one deployment: bounded, printable and without the secrets that the runner knows. */
 import type { GitReport } from '../../api/skein/git-sources.js';
+import { isVariablesKey, variablesIn } from '../../api/skein/git-variables.js';
 import { printable } from '../../base/printable.js';
 import type { Keys } from '../source.js';
 
@@ -8,8 +9,6 @@ const MAX_LINE = 4_096;
 /** Shorter values, such as `true` and `8080`, occur by chance. */
 const SHORTEST_SECRET = 8;
 const MAX_SECRETS = 2_000;
-
-export const variablesIn = ({ variables = '{}' }: Keys) => JSON.parse(variables) as Record<string, string>;
 
 /** The value in a line of a dotenv file, without its quotes and comment. */
 function valueIn(line: string): string {
@@ -20,10 +19,15 @@ function valueIn(line: string): string {
 export type Mask = (text: string) => string;
 
 export function maskOf(keys: Keys, decrypted: Iterable<string> = []): Mask {
-  const values = [...Object.values(variablesIn(keys)), ...decrypted]
+  const stored = Object.entries(keys).flatMap(([key, json]) =>
+    isVariablesKey(key) ? [...variablesIn(json).values()] : [],
+  );
+  const values = [...stored, ...decrypted]
     .flatMap((value) => value.split('\n'))
     // A decrypted file may itself have variables.
     .flatMap((line) => [line.trim(), valueIn(line)])
+    // A container gets an unquoted value without what looks like a variable in it.
+    .flatMap((value) => [value, value.replaceAll(/\$[A-Za-z_]\w*/g, '')])
     .filter((value) => value.length >= SHORTEST_SECRET);
   const secrets = [...new Set([keys.token ?? [], keys.statusToken ?? [], values].flat())]
     .slice(0, MAX_SECRETS)

@@ -1,7 +1,8 @@
 /** Finds and reads the Compose projects of a commit. They see neither the runner's files nor its environment. Pure. */
 import { createHmac } from 'node:crypto';
 import { posix } from 'node:path';
-import type { GitSettings } from '../../api/skein/git-sources.js';
+import { objectName } from '../../api/skein/compose-names.js';
+import { REPOSITORIES, type GitSettings } from '../../api/skein/git-sources.js';
 import type { Files } from '../../compose/files.js';
 import { ComposeError, errorAt, quote } from '../../compose/problems.js';
 import { NAMES, readProject, type Project } from '../../compose/read/project.js';
@@ -10,12 +11,13 @@ import { translate } from '../../compose/translate/translate.js';
 import { Warnings } from '../../compose/warnings.js';
 import type { Commit } from '../repository/fetch.js';
 import { refused } from '../repository/remote.js';
+import { decryptTree } from '../repository/secrets.js';
 import { TreeFiles, type Directory } from '../repository/tree.js';
 import type { Keys } from '../source.js';
 import { matchesWildcard } from '../wildcards.js';
 import { planBuild, type BuildPlan } from './build-plan.js';
-import { variablesIn } from './log.js';
 import { asPreview } from './preview-project.js';
+import { addEnvFile, storedVariables, withPreviewFiles } from './variables.js';
 
 export const MAX_PROJECTS = 100;
 const HOME = '/~';
@@ -33,9 +35,15 @@ interface Reader {
   readonly keys: Keys;
 }
 
+export async function revisionOf({ settings, keys }: Reader, commit: Commit, branch: string): Promise<Revision> {
+  const decrypted = await decryptTree(commit.root, keys.ageIdentity ?? '', settings.keptEncrypted);
+  if (!settings.previews) return { ...commit, branch, decrypted };
+  return { ...commit, branch, root: withPreviewFiles(commit.root), decrypted: withPreviewFiles(decrypted) };
+}
+
 /** A new view of the files for each project, because it notes the secrets that are read. */
 export const filesOf = ({ source }: Reader, { decrypted }: Revision): TreeFiles =>
-  new TreeFiles(decrypted, `/git/${source.name}`);
+  new TreeFiles(decrypted, `${REPOSITORIES}/${source.name}`);
 
 function matching(directory: Directory, [pattern, ...rest]: readonly string[], path: string): [string, Directory][] {
   if (pattern === undefined || pattern === '.') return [[path, directory]];
@@ -78,14 +86,26 @@ export interface Place {
   readonly slug?: string | undefined;
 }
 
+/** Adds the file `.env`, and returns the environment. All variables of a source of previews are its project's own. */
+function addVariables({ settings, keys }: Reader, files: TreeFiles, directory: string): Record<string, string> {
+  const name = settings.projects.find((one) => one.directory === directory)?.name;
+  const shared = storedVariables(keys);
+  const own = settings.previews ? shared : name ? storedVariables(keys, objectName(name)) : new Map<string, string>();
+  const cwd = posix.join(files.top, directory);
+  addEnvFile(files, posix.join(cwd, posix.dirname(settings.files?.[0] ?? '.'), '.env'), shared, own);
+  return { PWD: cwd, ...Object.fromEntries([...shared, ...own]) };
+}
+
 export function readAt(reader: Reader, revision: Revision, files: TreeFiles, { directory, slug }: Place) {
-  const { source, settings, keys } = reader;
+  const { source, settings } = reader;
   // Compose would go on to look in the directories above.
   if (!directoriesIn(revision.root, settings).includes(directory))
     throw new ComposeError(`the directory ${quote(directory)} has no Compose file; nothing was removed`);
   const cwd = posix.join(files.top, directory);
   const suffix = settings.previews && `${slug}.${settings.previews.domain}`;
-  const env = { ...variablesIn(keys), SKEIN_COMMIT: revision.id, SKEIN_BRANCH: revision.branch, SKEIN_PREVIEW: suffix };
+  const stored = addVariables(reader, files, directory);
+  const envFileAdvice = `commit it only if SOPS has encrypted it, or name .env there and use skein git env set ${source.name}`;
+  const env = { ...stored, SKEIN_COMMIT: revision.id, SKEIN_BRANCH: revision.branch, SKEIN_PREVIEW: suffix };
   const present = (names: readonly string[]) => names.filter((name) => files.stat(posix.join(cwd, name))).slice(0, 1);
   const read = (name?: string) => {
     const warnings = new Warnings();
@@ -94,7 +114,7 @@ export function readAt(reader: Reader, revision: Revision, files: TreeFiles, { d
       : [[], []];
     const paths = overrides.length > 0 ? [...(settings.files ?? present(NAMES)), ...overrides] : settings.files;
     const envFiles = variables.length > 0 ? variables : undefined;
-    const options = { cwd, homeDir: HOME, env, name, paths, envFiles, profiles: settings.profiles };
+    const options = { cwd, homeDir: HOME, env, name, paths, envFiles, envFileAdvice, profiles: settings.profiles };
     const written = readProject(options, files, warnings.add);
     const project = settings.build ? written : withPublishedImages(written);
     refuseHome(project);

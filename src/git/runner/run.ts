@@ -1,20 +1,24 @@
 /** One run: it brings the source's projects or previews up to date with the repository. It may end at any point. */
 import { oneLine } from '../../api/problems/text.js';
 import { objectName } from '../../api/skein/compose-names.js';
-import { slotsOf, type GitSettings, type GitStatus } from '../../api/skein/git-sources.js';
+import { RUNNER_LEVEL, slotsOf, type GitNeeds, type GitSettings, type GitStatus } from '../../api/skein/git-sources.js';
 import { sameJson } from '../../base/same-json.js';
-import type { TextSink } from '../../cli/context.js';
+import { ComposeError } from '../../compose/problems.js';
+import type { Project } from '../../compose/read/project.js';
+import { translate } from '../../compose/translate/translate.js';
 import { fetchCommit } from '../repository/fetch.js';
-import { refused, RepositoryError } from '../repository/remote.js';
-import { decryptTree } from '../repository/secrets.js';
+import { parseAddress, refused, RepositoryError } from '../repository/remote.js';
+import type { TreeFiles } from '../repository/tree.js';
 import type { GitSource } from '../source.js';
-import { StatusWriter, type Run } from './context.js';
-import { deploy, failureText, runsAgain } from './deploy.js';
+import { abandon } from './commit-status.js';
+import { failureText, StatusWriter, type Run, type TextSink } from './context.js';
+import { deploy, runsAgain } from './deploy.js';
 import { withLease, type Holder } from './lease.js';
 import { maskOf } from './log.js';
+import { needsOf } from './pod-security.js';
 import { hashOf, poll } from './poll.js';
 import { slugOf } from './preview-project.js';
-import { directoriesIn, filesOf, MAX_PROJECTS, readAt, type Revision } from './projects.js';
+import { directoriesIn, filesOf, MAX_PROJECTS, readAt, revisionOf, type Revision } from './projects.js';
 import { emptySlot, withAbsences } from './slots.js';
 
 const LONGEST_PAUSE_MS = 5 * 60_000;
@@ -28,14 +32,29 @@ async function checkCurrent({ source, settings }: Run): Promise<void> {
   if (!sameJson(await source.settings(), settings)) throw new Superseded();
 }
 
-async function revisionOf({ settings, keys, clock }: Run, branch: string): Promise<Revision> {
-  const commit = await fetchCommit({ ...settings, ...keys }, branch, clock);
-  return { ...commit, branch, decrypted: await decryptTree(commit.root, keys.ageIdentity ?? '') };
+/** The commits of the branches. A branch may move after it was listed, so a fetch corrects its entry. */
+type Heads = Map<string, string>;
+
+async function fetchRevision(run: Run, heads: Heads, branch: string, pin?: string): Promise<Revision> {
+  const commit = await fetchCommit({ ...run.settings, ...run.keys }, branch, run.clock, pin);
+  if (pin === undefined) heads.set(branch, commit.id);
+  return revisionOf(run, commit, branch);
 }
 
-async function deployProjects(run: Run, branch: string): Promise<void> {
+function needsIn(project: Project, files: TreeFiles): GitNeeds | undefined {
+  try {
+    return needsOf(translate(project, files, { namespace: 'default' }, () => undefined));
+  } catch (error) {
+    // The deployment reports it.
+    if (error instanceof ComposeError) return undefined;
+    throw error;
+  }
+}
+
+async function deployProjects(run: Run, heads: Heads): Promise<void> {
   const { settings, status } = run;
-  const revision = await revisionOf(run, branch);
+  const [branch = ''] = heads.keys();
+  const revision = await fetchRevision(run, heads, branch);
   const directories = directoriesIn(revision.root, settings);
   if (directories.length === 0)
     throw refused(
@@ -44,37 +63,51 @@ async function deployProjects(run: Run, branch: string): Promise<void> {
   const found = directories.map((directory) => {
     const files = filesOf(run, revision);
     try {
-      return { directory, name: readAt(run, revision, files, { directory }).project.name.slice(0, 200) };
+      const { project } = readAt(run, revision, files, { directory });
+      return { directory, name: project.name.slice(0, 200), needs: needsIn(project, files) };
     } catch (error) {
       return { directory, error: oneLine(maskOf(run.keys, files.secrets)(failureText(error)), 400) };
     }
   });
   const targets = settings.projects.map((one) => ({ ...one, namespace: objectName(one.name) }));
+  const isKept = ({ namespace }: { namespace: string }) => targets.some((one) => one.namespace === namespace);
+  for (const one of status.current.deployments) if (!isKept(one)) await abandon(run, one);
   await status.update({
+    branch,
     found,
     skipped: directories.filter((directory) => !targets.some((one) => one.directory === directory)),
-    deployments: status.current.deployments.filter(({ namespace }) =>
-      targets.some((one) => one.namespace === namespace),
-    ),
+    deployments: status.current.deployments.filter(isKept),
   });
-  for (const target of targets) {
-    await checkCurrent(run);
-    await deploy(run, revision, target);
+  const pinOf = (namespace: string) => settings.pins?.find((one) => one.namespace === namespace)?.ref;
+  const failures: unknown[] = [];
+  // One pinned commit is in memory at a time, and one that cannot be fetched does not hold up the others.
+  for (const pin of new Set(targets.map(({ namespace }) => pinOf(namespace)))) {
+    const own = pin
+      ? await fetchRevision(run, heads, branch, pin).catch((error: unknown) => void failures.push(error))
+      : revision;
+    for (const target of targets.filter(({ namespace }) => pinOf(namespace) === pin)) {
+      await checkCurrent(run);
+      if (own) await deploy(run, own, { ...target, pin });
+    }
   }
+  await status.update({ commit: revision.id });
+  if (failures.length > 0) throw failures[0];
 }
 
 /** A branch or a slot that fails does not hold up the others. */
-async function deployPreviews(run: Run, heads: ReadonlyMap<string, string>, keepMs: number): Promise<void> {
+async function deployPreviews(run: Run, heads: Heads, keepMs: number): Promise<void> {
   const { source, settings, status, clock } = run;
   const [skipped, failures]: [string[], unknown[]] = [[], []];
   const note = (error: unknown) => void failures.push(error);
-  await status.update({ deployments: withAbsences(status.current.deployments, heads, clock.nowMs(), keepMs) });
+  const noted = withAbsences(status.current.deployments, heads, clock.nowMs(), keepMs);
+  for (const { namespace, result } of noted) if (result === 'Removing') await abandon(run, status.of(namespace));
+  await status.update({ deployments: noted });
   for (const { namespace, branch } of status.current.deployments.filter(({ result }) => result === 'Removing')) {
     run.stdout.write(`${namespace}: removing the preview of ${branch}\n`);
     await emptySlot(run, namespace).then(() => status.set(namespace, undefined), note);
   }
   async function update(branch: string, id: string, namespace: string, slug: string): Promise<void> {
-    const revision = await revisionOf(run, branch).catch((error: unknown): Revision => {
+    const revision = await fetchRevision(run, heads, branch).catch((error: unknown): Revision => {
       if (!(error instanceof RepositoryError) || error.reason !== 'Refused') throw error;
       const root = { kind: 'directory', entries: new Map() } as const;
       return { id, branch, subject: '', root, decrypted: root, refusal: error.message };
@@ -124,7 +157,17 @@ export function dueTime(
   return times.length > 0 ? Math.min(...times) : undefined;
 }
 
-function failureOf({ keys, status, clock, stdout }: Run, error: unknown): GitStatus['failure'] {
+/** Forges limit anonymous requests with the answer that a private repository gets. */
+function asLimit({ settings, keys, status }: Run, error: unknown): unknown {
+  const isAnonymous = !keys.token && parseAddress(settings.url).protocol === 'https';
+  const wasRead = status.current.deployments.length > 0;
+  if (!(error instanceof RepositoryError) || error.reason !== 'Denied' || !isAnonymous || !wasRead) return error;
+  return new RepositoryError('Limited', `${error.message}; the forge may be limiting requests without a token`);
+}
+
+function failureOf(run: Run, cause: unknown): GitStatus['failure'] {
+  const { keys, status, clock, stdout } = run;
+  const error = asLimit(run, cause);
   const { reason = 'Error', hostKey } = error instanceof RepositoryError ? error : {};
   const message = oneLine(maskOf(keys)(failureText(error)), 400);
   stdout.write(`error: ${message}\n`);
@@ -133,24 +176,27 @@ function failureOf({ keys, status, clock, stdout }: Run, error: unknown): GitSta
 
 async function perform(run: Run, hasCrashed: boolean): Promise<void> {
   const { settings, status, keys, clock } = run;
-  const listing = await poll(settings, keys, clock);
-  const answered = { sync: settings.sync.number, seen: hashOf(listing) };
+  const listing = await poll(settings, status.current, keys, clock);
+  const answered = { sync: settings.sync.number, level: RUNNER_LEVEL };
   if (listing instanceof RepositoryError) {
     // Only the time of successful listings counts toward the removal of a preview.
     const deployments = status.current.deployments.map((one) => ({ ...one, missingSinceMs: undefined }));
-    return status.update({ ...answered, deployments, failure: failureOf(run, listing), dueMs: undefined });
+    const failure = failureOf(run, listing);
+    return status.update({ ...answered, seen: hashOf(listing), deployments, failure, dueMs: undefined });
   }
+  const heads = new Map(listing);
   let failure: GitStatus['failure'];
   try {
     if (hasCrashed) throw new Error('the run was killed, probably because it ran out of memory');
-    if (settings.previews) await deployPreviews(run, listing, settings.previews.keepMs);
-    else for (const branch of listing.keys()) await deployProjects(run, branch);
+    if (settings.previews) await deployPreviews(run, heads, settings.previews.keepMs);
+    else await deployProjects(run, heads);
   } catch (error) {
     if (error instanceof Superseded) return status.update({ seen: undefined });
     failure = failureOf(run, error);
   }
   await status.update({
     ...answered,
+    seen: hashOf(heads),
     failure,
     dueMs: dueTime({ ...status.current, failure }, settings, clock.nowMs()),
   });

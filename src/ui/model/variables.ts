@@ -7,7 +7,7 @@ export interface Variable {
   readonly value: string;
 }
 
-const decoded = (base64: string) =>
+export const decoded = (base64: string): string =>
   new TextDecoder().decode(Uint8Array.from(atob(base64), (char) => char.charCodeAt(0)));
 
 /** Returns the variables that `skein up` has set, by service. Those of the image are not known. */

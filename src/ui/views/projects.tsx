@@ -105,7 +105,7 @@ function Project({ namespace, project }: Named): JSX.Element {
         of={[
           ['Namespace', namespace],
           ['Ready', `${ready} of ${wanted}`],
-          ['Commit', git && <GitCommit of={git} />],
+          ['Commit', git && <GitCommit of={git} project={project} />],
           ['Addresses', addresses.length > 0 ? <Addresses of={addresses} /> : undefined],
         ]}
       />
@@ -143,7 +143,7 @@ function Project({ namespace, project }: Named): JSX.Element {
           ...(git ? [{ id: 'git', title: 'Git', show: () => <ProjectGit of={git} /> }] : []),
           { id: 'volumes', title: 'Volumes', show: () => <ProjectVolumes namespace={namespace} project={project} /> },
           { id: 'log', title: 'Log', show: () => <ProjectLog pods={pods} /> },
-          { id: 'variables', title: 'Variables', show: () => <ProjectVariables of={found} /> },
+          { id: 'variables', title: 'Variables', show: () => <ProjectVariables of={found} git={git} /> },
           { id: 'versions', title: 'Versions', show: () => <ProjectVersions key={commands.ended} of={found} /> },
           { id: 'backups', title: 'Backups', show: () => <ProjectBackups namespace={namespace} /> },
         ]}

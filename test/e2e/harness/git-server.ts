@@ -68,6 +68,7 @@ export class GitServer {
     [this.address, this.folder] = [address, await mkdtemp(join(tmpdir(), 'skein-git-server-'))];
     await writeFile(this.file('token'), `${TOKEN}\n`);
     await this.replaceHostKey();
+    await must('ssh-keygen', ['-q', '-t', 'rsa', '-b', '2048', '-N', '', '-f', this.file('rsa')]);
     const [key, cert] = [this.file('key.pem'), this.file('cert.pem')];
     const request = `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=git -addext subjectAltName=IP:${address}`;
     await must('openssl', [...request.split(' '), '-keyout', key, '-out', cert]);
@@ -111,8 +112,8 @@ export class GitServer {
     await must('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', this.file('host')]);
   }
 
-  async fingerprint(): Promise<string> {
-    return (await must('ssh-keygen', ['-lf', this.file('host.pub')])).split(' ')[1] ?? '';
+  async fingerprint(key: 'host' | 'rsa' = 'host'): Promise<string> {
+    return (await must('ssh-keygen', ['-lf', this.file(`${key}.pub`)])).split(' ')[1] ?? '';
   }
 
   private serveSsh(socket: Socket): void {
@@ -123,7 +124,7 @@ export class GitServer {
       'UsePAM=yes',
       'ForceCommand=git-shell -c "$SSH_ORIGINAL_COMMAND"',
     ].map((option) => `-o${option}`);
-    const args = ['-i', '-f', '/dev/null', '-h', this.file('host'), ...options];
+    const args = ['-i', '-f', '/dev/null', '-h', this.file('host'), '-h', this.file('rsa'), ...options];
     this.connections++;
     if (!this.isDown) spawn('/usr/sbin/sshd', args, { stdio: [socket, socket, 'ignore'] }).unref();
     socket.destroy();

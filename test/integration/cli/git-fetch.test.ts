@@ -35,8 +35,9 @@ describe('fetching from Git', function () {
   after(() => server.stop());
 
   for (const protocol of ['ssh', 'https'] as const) {
-    it(`lists only branches over ${protocol}`, async () => {
-      assert.deepEqual(await list(remote(protocol)), { heads: new Map([['main', commit]]), defaultBranch: 'main' });
+    it(`lists only branches and tags over ${protocol}`, async () => {
+      const { heads, defaultBranch, tags } = await list(remote(protocol));
+      assert.deepEqual([heads, defaultBranch, [...tags.keys()]], [new Map([['main', commit]]), 'main', ['main']]);
       assert.equal((await list(remote(protocol, 'empty'))).heads.size, 0);
       await assert.rejects(list(remote(protocol, 'absent')), { reason: 'Denied' });
     });
@@ -46,6 +47,20 @@ describe('fetching from Git', function () {
       const read = (path: string) => new TreeFiles(root, '/r').read(`/r/${path}`, Infinity).toString();
       assert.equal(id, commit);
       assert.deepEqual(['a/one', 'link/twö', 'empty'].map(read), [long, `${long}more`, '']);
+    });
+
+    it(`fetches an earlier commit or a tag over ${protocol}, although HEAD names no branch and a file has a backslash`, async () => {
+      const other = await server.create(protocol);
+      await other.git(['--git-dir', server.file(`team/${protocol}.git`), 'symbolic-ref', 'HEAD', 'refs/heads/master']);
+      const tagged = await other.push({ 'mnt-a\\x2db.mount': '' });
+      await other.git(['tag', '-a', '-m', 'release', 'v1']);
+      await other.git(['push', 'origin', 'v1']);
+      const earlier = await other.push({ a: '1' });
+      const last = await other.push({ a: '2' });
+      const idOf = async (pin?: string) => (await fetchCommit(remote(protocol, protocol), 'main', systemClock, pin)).id;
+      assert.deepEqual([await idOf(), await idOf(earlier), await idOf('refs/tags/v1')], [last, earlier, tagged]);
+      await assert.rejects(idOf('refs/tags/v2'), { reason: 'Refused', message: /no tag v2/ });
+      await assert.rejects(idOf('1'.repeat(40)), { reason: 'Refused', message: /11111111 is not among/ });
     });
   }
 
@@ -60,13 +75,24 @@ describe('fetching from Git', function () {
     });
   });
 
+  it("takes the fingerprint of the server's RSA key too, and an RSA deploy key", async () => {
+    const pair = generateDeployKey('test', 'rsa');
+    await server.authorize(pair.public);
+    const { heads } = await list({ ...remote('ssh'), sshKey: pair.private, hostKey: await server.fingerprint('rsa') });
+    assert.equal(heads.get('main'), commit);
+    assert.equal((await list(remote('ssh'))).heads.get('main'), commit);
+  });
+
   it('reports a wrong key, token or certificate', async () => {
     await assert.rejects(
       list({ ...remote('ssh'), sshKey: generateDeployKey('other').private }),
       /does not accept the deploy key/,
     );
-    await assert.rejects(list({ ...remote('https'), token: 'wrong' }), /status 401; check the address and the token$/);
-    await assert.rejects(list({ ...remote('https'), ca: undefined }), /self-signed certificate/);
+    await assert.rejects(
+      list({ ...remote('https'), token: 'wrong' }),
+      /status 401; check the address, the token, and the --username/,
+    );
+    await assert.rejects(list({ ...remote('https'), ca: undefined }), /self-signed certificate; .* --ca-file$/);
   });
 
   it('refuses a small pack with a huge file', async () => {

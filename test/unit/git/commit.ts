@@ -1,8 +1,7 @@
 /** Commits in memory, and the settings of a source that reads them. */
 import { readFileSync } from 'node:fs';
-import { decryptTree } from '../../../src/git/repository/secrets.js';
 import type { Directory, Entry } from '../../../src/git/repository/tree.js';
-import { filesOf, inputsOf, readAt } from '../../../src/git/runner/projects.js';
+import { filesOf, inputsOf, readAt, revisionOf } from '../../../src/git/runner/projects.js';
 import { settingsOf, type AddFlags } from '../../../src/cli/git/settings.js';
 import { objectsOf, translate } from '../../../src/compose/translate/translate.js';
 
@@ -30,15 +29,19 @@ export function treeOf(contents: Contents): Directory {
 export async function read(
   contents: Contents,
   flags: AddFlags = {},
-  { directory = '.', id = 'c1', variables = {} } = {},
+  { directory = '.', id = 'c1', variables = {}, own = {} } = {},
 ) {
-  const keys = { ageIdentity: fixture('identity').trim(), variables: JSON.stringify(variables) };
-  const reader = { source: { name: 'shop' }, settings: settingsOf(ADDRESS, flags, undefined), keys };
-  const root = treeOf(contents);
-  const revision = { id, branch: 'main', subject: '', root, decrypted: await decryptTree(root, keys.ageIdentity) };
+  const keys = {
+    ageIdentity: fixture('identity').trim(),
+    variables: JSON.stringify(variables),
+    'variables.shop': JSON.stringify(own),
+  };
+  const settings = { ...settingsOf(ADDRESS, flags, undefined), projects: [{ directory, name: 'shop' }] };
+  const reader = { source: { name: 'shop' }, settings, keys };
+  const revision = await revisionOf(reader, { id, subject: '', root: treeOf(contents) }, 'main');
   const files = filesOf(reader, revision);
-  const { project } = readAt(reader, revision, files, { directory, slug: 'fix' });
+  const { project, warnings } = readAt(reader, revision, files, { directory, slug: 'fix' });
   const inputs = inputsOf(reader, revision, files, project);
   const translation = translate(project, files, { namespace: 'shop' }, () => undefined);
-  return { project, files, translation, objects: objectsOf(translation), ...inputs };
+  return { project, warnings, files, translation, objects: objectsOf(translation), ...inputs };
 }

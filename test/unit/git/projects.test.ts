@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { ignoredBy } from '../../../src/git/runner/dockerignore.js';
 import { slugOf } from '../../../src/git/runner/preview-project.js';
+import { plain } from '../../../src/compose/read/tree.js';
+import type { Json } from '../compose/project.js';
 import { fixture, read, type Contents } from './commit.js';
 
 const web = (keys = '') => ({ 'compose.yaml': `services: {web: {image: web, ${keys}}}` });
@@ -44,6 +46,37 @@ describe('a project from Git', () => {
     assert.equal(await digest({ README: '', '.env': 'OTHER=1' }, { UNUSED: '1' }), first);
     for (const changed of [digest({ 'www/a': '2' }), digest({ 'www/b': '' }), digest({}, { USED: '1' })])
       assert.notEqual(await changed, first);
+  });
+});
+
+describe('the variables of a source', () => {
+  const environmentOf = async (...args: Parameters<typeof read>) =>
+    (plain((await read(...args)).project.model) as Json).services.web.environment;
+  const withFile = web('env_file: .env');
+
+  it('are the file .env if Git has none, whatever their values', async () => {
+    const variables = { A: 'plain', B: "it's $5 #1", C: ' a\\', D: 'two\r\nlines "\\n" ${A}', E: '', F: 'a $b' };
+    assert.deepEqual(await environmentOf(withFile, {}, { variables, own: { A: 'own' } }), { ...variables, A: 'own' });
+  });
+
+  it("change a file in Git only if they are the project's own", async () => {
+    const stored = { variables: { A: 'shared' }, own: { B: 'own' } };
+    assert.deepEqual(await environmentOf({ ...withFile, '.env': 'A=1\nB=2' }, {}, stored), { A: '1', B: 'own' });
+  });
+
+  it('go into a Secret where that file is mounted, and into no copy of its directory', async () => {
+    const file = 'services: {web: {image: web, configs: [env], volumes: [".:/app:ro"]}}\nconfigs: {env: {file: .env}}';
+    const { objects } = await read({ 'compose.yaml': file }, {}, { variables: { A: 'hidden' } });
+    assert.doesNotMatch(JSON.stringify(objects), /hidden/);
+    assert.equal(JSON.stringify(objects).split(btoa('A=hidden\n')).length, 2);
+  });
+
+  it('are advised for a missing env_file, and not to commit it', () =>
+    assert.rejects(read(withFile), /\.env does not exist; commit it only if SOPS .* skein git env set shop/));
+
+  it('include PWD', async () => {
+    const { objects } = await read({ ...mounting('${PWD}/conf'), 'conf/a': 'text' });
+    assert.deepEqual(objects, (await read({ ...mounting('./conf'), 'conf/a': 'text' })).objects);
   });
 });
 
@@ -175,6 +208,25 @@ describe('a preview', () => {
       'compose.preview.yaml': 'services: {seed: {image: a, command: "${URL}"}}',
     });
     assert.match(JSON.stringify(objects), /web-fix\.try\.test/);
+  });
+
+  it("has none of production's values in an env_file, a mount or a build", async () => {
+    const file = 'services: {web: {build: ., env_file: [.env, db/db.env], volumes: ["./db:/db:ro"]}}';
+    const files = {
+      '.env': 'A=production',
+      '.env.preview': 'A=1',
+      'db/db.env': 'B=production',
+      'db/db.env.preview': '',
+    };
+    const flags = { previews: '*', domain: 'try.test', build: 'a' };
+    const { objects, builds } = await read({ 'compose.yaml': file, Dockerfile: 'FROM a', ...files }, flags);
+    const secrets = objects.flatMap((one: Json) => Object.values<string>(one.kind === 'Secret' ? one.data : {}));
+    const texts = [
+      ...secrets.map((one) => atob(one)),
+      ...(builds[0]?.context ?? []).map(({ content }) => (Buffer.isBuffer(content) ? content.toString() : '')),
+    ];
+    assert.ok(texts.includes('1') && texts.includes('A=1'));
+    assert.doesNotMatch(texts.join(), /production/);
   });
 
   it('gets a short label that no other branch has', () => {

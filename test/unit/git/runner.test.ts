@@ -8,6 +8,8 @@ import { statusRequest } from '../../../src/git/runner/commit-status.js';
 import { dataWarnings } from '../../../src/git/runner/data-warnings.js';
 import { runsAgain } from '../../../src/git/runner/deploy.js';
 import { DeploymentLog, maskOf, MAX_LOG_CHARACTERS } from '../../../src/git/runner/log.js';
+import { historyAfter, MAX_HISTORY } from '../../../src/git/runner/history.js';
+import { pauseMs } from '../../../src/git/runner/poll.js';
 import { withAbsences } from '../../../src/git/runner/slots.js';
 import { settingsOf, type AddFlags } from '../../../src/cli/git/settings.js';
 import { Warnings } from '../../../src/compose/warnings.js';
@@ -64,6 +66,15 @@ describe('the settings of a Git source', () => {
     });
   });
 
+  it('add allowed paths to the earlier ones, until all are taken back', () => {
+    const before = settingsOf(ADDRESS, { allowPath: ['/srv/a/', '/etc/ssl/certs:ro'] }, undefined);
+    assert.deepEqual(settingsOf(ADDRESS, { allowPath: ['/srv/a:ro'] }, before).allowedPaths, [
+      '/srv/a:ro',
+      '/etc/ssl/certs:ro',
+    ]);
+    assert.equal(settingsOf(ADDRESS, { allowPath: false }, before).allowedPaths, undefined);
+  });
+
   it('refuse flags that are malformed or do not fit together', () => {
     const previews = { previews: '*', domain: 'a.test' };
     const wrong: AddFlags[] = [
@@ -73,6 +84,10 @@ describe('the settings of a Git source', () => {
       { ...previews, slots: '0' },
       { ...previews, privileged: true },
       { build: 'n', buildDisk: '5' },
+      { ...previews, allowPath: ['/srv'] },
+      ...['srv', '/a,/b', '/', '/var:ro', '/srv/../etc/cron.d', '/run/docker.sock:ro'].map((path) => ({
+        allowPath: [path],
+      })),
     ];
     for (const flags of wrong) assert.throws(() => settingsOf(ADDRESS, flags, undefined), { exitCode: 2 });
     assert.throws(() => settingsOf(ADDRESS, previews, SETTINGS), /production's keys/);
@@ -117,6 +132,8 @@ describe('the Git runner', () => {
       return [...dataWarnings('shop', warnings.aboutData(), (text) => text).keys()];
     }
     assert.deepEqual(hashes(1, 'a', 'b'), hashes(2, 'a', 'b'));
+    // Release 0.4.0 has stored these for the same warning.
+    assert.deepEqual(hashes(1, 'a', 'b'), ['2c7dc898bf', 'b340f2f9fc']);
     assert.deepEqual([hashes(1, 'a').length, hashes(1, 'a', 'b').length], [1, 2]);
   });
 
@@ -139,6 +156,34 @@ describe('the Git runner', () => {
       'https://gitlab.com/api/v4/projects/a%2Fb/statuses/c1',
       'https://example.com/api/v1/repos/a/b/statuses/c1',
     ]);
+    assert.equal(urlAt('ssh.github.com'), urlAt('github.com'));
+  });
+
+  it('ends the status of a commit that a newer one has replaced', () => {
+    const stateAt = (host: string) =>
+      statusRequest('shop', { ...SETTINGS, url: `git@${host}:a/b.git` }, { ...FAILED, result: 'Superseded' }).body
+        .state;
+    assert.deepEqual(['github.com', 'gitlab.com'].map(stateAt), ['error', 'canceled']);
+  });
+
+  it('asks a server less often while it refuses or limits requests', () => {
+    const pauseAfter = (reason: string, nowMs: number) =>
+      pauseMs(SETTINGS, { sync: 0, deployments: [], failure: { reason, message: '', sinceMs: 0 } }, nowMs) / 1_000;
+    const day = 86_400_000;
+    assert.deepEqual(
+      [pauseAfter('Denied', 0), pauseAfter('Denied', day), pauseAfter('Unreachable', day)],
+      [20, 300, 20],
+    );
+    assert.deepEqual([pauseAfter('Limited', 0), pauseAfter('Limited', day)], [60, 900]);
+  });
+
+  it('keeps the last success in a history of bounded length', () => {
+    let last: GitDeployment = { ...FAILED, commit: 'good', result: 'Deployed' };
+    for (let index = 0; index < 30; index++)
+      for (const _ of ['first try', 'second try'])
+        last = { ...FAILED, commit: `c${index}`, history: historyAfter(last, `c${index}`) };
+    const commits = last.history?.map(({ commit }) => commit) ?? [];
+    assert.deepEqual([commits.length, commits[0], commits[1], commits.at(-1)], [MAX_HISTORY + 1, 'c28', 'c27', 'good']);
   });
 
   it('has its failures listed as problems, unless it is paused or its status is malformed', () => {

@@ -1,17 +1,30 @@
-/** A project's variables. A name does not tell whether its value is a secret, so every value is hidden at first. */
+/** A project's variables. */
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
 import { PROJECT_LABEL } from '../../../api/skein/compose-labels.js';
+import type { GitReport } from '../../../api/skein/git-sources.js';
 import type { Application } from '../../../api/summaries/applications.js';
 import { compareText } from '../../../base/text-order.js';
 import { useObjects } from '../../app.js';
 import { SECRETS } from '../../kinds.js';
-import { variablesOf, type Variable } from '../../model/variables.js';
+import { variablesOf } from '../../model/variables.js';
 import { Failure } from '../../parts/failure.js';
-import { Dim } from '../../parts/small.js';
 import { useWorkloads } from '../../workloads.js';
+import { GitVariables } from './git-variables.js';
+import { VariableRow } from './variable-row.js';
 
-export function ProjectVariables({ of: { namespace, project } }: { readonly of: Application }): JSX.Element {
+interface Props {
+  readonly of: Application;
+  readonly git: GitReport | undefined;
+}
+
+export const ProjectVariables = (props: Props): JSX.Element => (
+  <>
+    {props.git ? <GitVariables of={props.git} /> : undefined}
+    <Deployed {...props} />
+  </>
+);
+
+function Deployed({ of: { namespace, project }, git }: Props): JSX.Element {
   const query = new URLSearchParams({ labelSelector: `${PROJECT_LABEL}=${project}` }).toString();
   const { all, complete, failure } = useObjects(SECRETS, { namespace, query });
   const workloads = useWorkloads(namespace).objects.filter((one) => one.metadata.labels?.[PROJECT_LABEL] === project);
@@ -25,26 +38,12 @@ export function ProjectVariables({ of: { namespace, project } }: { readonly of: 
           <h2>{service}</h2>
           <ul class="rows">
             {variables.map((one) => (
-              <Row key={one.name} {...one} />
+              <VariableRow key={one.name} {...one} />
             ))}
           </ul>
         </section>
       ))}
-      <p class="quiet">To change a variable, edit the project's files and deploy them again.</p>
+      {git ? undefined : <p class="quiet">To change a variable, edit the project's files and deploy them again.</p>}
     </>
-  );
-}
-
-function Row({ name, value }: Variable): JSX.Element {
-  const [isShown, setShown] = useState(false);
-  const verb = isShown ? 'Hide' : 'Show';
-  return (
-    <li>
-      <code>{name}</code>
-      {isShown && value ? <pre>{value}</pre> : <Dim>{isShown ? 'empty' : '••••••••'}</Dim>}
-      <button type="button" aria-label={`${verb} ${name}`} onClick={() => setShown(!isShown)}>
-        {verb}
-      </button>
-    </li>
   );
 }

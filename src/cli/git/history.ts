@@ -1,0 +1,94 @@
+/** `skein git history` and `deploy`: the earlier deployments, and the return to one of them or to a tag. */
+import { objectName } from '../../api/skein/compose-names.js';
+import { pinText, shortCommit, TAGS, type GitSettings, type GitStatus } from '../../api/skein/git-sources.js';
+import { printable } from '../../base/printable.js';
+import { compareText } from '../../base/text-order.js';
+import { isBranchName } from '../../git/repository/branches.js';
+import type { GitSource } from '../../git/source.js';
+import type { CliContext } from '../context.js';
+import { shortDuration } from '../duration.js';
+import { CliError, UsageError } from '../failure.js';
+import { columns } from '../printers/columns.js';
+import { checkDeployed, checkLevel, Follower, pausedError } from './follow.js';
+import { departuresOf } from './running.js';
+
+/** The namespace of the named project, or those of all. */
+export function namespacesNamed({ name }: GitSource, { projects }: GitSettings, project?: string): string[] {
+  const all = projects.map((one) => objectName(one.name));
+  if (project === undefined) return all;
+  if (all.includes(objectName(project))) return [objectName(project)];
+  const known = all.length > 0 ? `it has ${all.join(', ')}` : 'it has admitted none';
+  throw new CliError(printable(`${name} has no project ${project}; ${known}`));
+}
+
+export async function history(source: GitSource, only: string | undefined, context: CliContext): Promise<void> {
+  const settings = await source.settings();
+  const status = await source.status();
+  const deployments = status.deployments
+    .filter(({ namespace, branch }) => [undefined, namespace, branch].includes(only))
+    .toSorted((a, b) => compareText(a.namespace, b.namespace));
+  if (deployments.length === 0) throw new CliError(`${source.name} has not deployed ${printable(only ?? 'anything')}`);
+  const departures = await departuresOf(source, settings, { ...status, deployments });
+  const rows = deployments.flatMap((deployment) => {
+    const departure = departures[deployment.namespace];
+    const all = [deployment, ...(deployment.history ?? [])];
+    const runs = departure ? departure.state === 'RolledBack' && departure.commit : deployment.commit;
+    const running = all.find(({ commit, result }) => commit === runs && result === 'Deployed');
+    return all.map((one) => [
+      deployment.namespace,
+      shortCommit(one.commit),
+      one === running ? 'Running' : one.result,
+      shortDuration(context.clock.nowMs() - one.sinceMs),
+      one.subject,
+    ]);
+  });
+  context.stdout.write(
+    columns([['NAMESPACE', 'COMMIT', 'RESULT', 'AGE', 'SUBJECT'], ...rows.map((row) => row.map(printable))]),
+  );
+}
+
+/** Only the runner reads the repository, so a short id must be one of the history. */
+export function refOf(text: string, { deployments }: GitStatus): string {
+  if (/^[\da-f]{40}$/.test(text)) return text;
+  const known = deployments.flatMap((one) => [one, ...(one.history ?? [])]).map(({ commit }) => commit);
+  const [id, another] = new Set(known.filter((one) => text.length >= 7 && one.startsWith(text)));
+  if (another) throw new UsageError(`several commits begin with ${text}`);
+  if (id) return id;
+  if (!isBranchName(text)) throw new UsageError(`"${printable(text)}" is neither a commit nor a tag`);
+  return text.startsWith(TAGS) ? text : TAGS + text;
+}
+
+export interface DeployFlags {
+  readonly project?: string;
+  readonly latest?: true;
+}
+
+export async function deploy(source: GitSource, text: string | undefined, flags: DeployFlags, context: CliContext) {
+  const { name } = source;
+  if ((text === undefined) === !flags.latest) throw new UsageError('name a commit or tag, or give --latest');
+  const before = await source.settings();
+  if (before.previews) throw new CliError('a preview always runs the last commit of its branch');
+  if (before.isPaused) throw pausedError(source);
+  const forced = namespacesNamed(source, before, flags.project);
+  if (forced.length === 0) throw new CliError(`${name} has admitted no project; run skein git add ${name}`);
+  const follower = new Follower(source, context);
+  const earlier = await follower.print(true);
+  checkLevel(source, earlier);
+  const ref = text && refOf(text, earlier);
+  const others = (before.pins ?? []).filter(({ namespace }) => !forced.includes(namespace));
+  const pins = [...others, ...(ref ? forced.map((namespace) => ({ namespace, ref })) : [])];
+  const request = await source.request({ pins }, { forced });
+  const status = await follower.answerTo(request);
+  const deployments = status.deployments.filter(({ namespace }) => forced.includes(namespace));
+  if (status.failure && deployments.every(({ sync }) => sync < request.sync.number)) {
+    await follower.answerTo(await source.request({ pins: before.pins }));
+    const hint = /^[\da-f]+$/.test(text ?? '') ? '\nA commit that is not in skein git history needs its whole id.' : '';
+    throw new CliError(`${printable(status.failure.message)}${hint}\nNothing was changed.`);
+  }
+  context.stdout.write(
+    ref
+      ? `Until skein git deploy ${name} --latest, no push replaces ${printable(pinText(ref))} in ${forced.join(', ')}. Data in volumes is not rolled back.\n`
+      : `Every push is deployed to ${forced.join(', ')} again.\n`,
+  );
+  checkDeployed({ ...status, deployments });
+}

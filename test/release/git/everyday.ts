@@ -1,0 +1,189 @@
+/** A project that `skein up` has deployed moves to Git, and is operated there. Each test builds on the one before. */
+import assert from 'node:assert/strict';
+import type { Json } from '../../e2e/harness/api.js';
+import { assertAccessible, Browser, chromiumProgram } from '../../e2e/harness/browser.js';
+import type { Cluster } from '../../e2e/harness/cluster.js';
+import type { Clone } from '../../e2e/harness/git-server.js';
+import { composeFile, OFTEN, PASSWORD, until, useGit, WEB } from '../../e2e/harness/git.js';
+import { dump } from '../../e2e/harness/report.js';
+
+export function everyday(cluster: Cluster): void {
+  const { server, git, skein, get, status, ends, serves } = useGit(cluster);
+  const here = { deploy: { placement: { constraints: ['node.hostname == h1'] } } };
+  const web = {
+    ...WEB,
+    ...here,
+    env_file: '.env',
+    ports: ['8090:80', '127.0.0.1:8091:80'],
+    volumes: ['${PWD}/www:/www:ro', './data:/data', '/etc/localtime:/etc/localtime:ro'],
+  };
+  const file = (more = {}) => ({
+    'compose.yaml': composeFile({ web: { ...web, volumes: ['./www:/www:ro', ...web.volumes.slice(1)], ...more } }),
+  });
+  const podOf = async (namespace = 'blog') =>
+    (await cluster.readyPods(1, namespace, 'compose.skein.dev/service=web'))[0].metadata;
+  const inPod = async (script: string, namespace = 'blog') =>
+    cluster.kubectlMust(1, ['exec', '-n', namespace, (await podOf(namespace)).name, '--', 'sh', '-c', script]);
+  const atLocalhost = (port: number, text: string) =>
+    until(`localhost:${port} serves ${text}`, async () => {
+      const { stdout } = await cluster.lab.exec(1, ['curl', '-s', '--noproxy', '*', `http://127.0.0.1:${port}`]);
+      return stdout === text;
+    });
+  let clone: Clone;
+  let first = '';
+  async function byHand(command: string): Promise<string> {
+    const { code, stdout, stderr } = await skein(command, '--project-directory', clone.directory);
+    assert.equal(code, 0, stdout + stderr);
+    return stdout + stderr;
+  }
+
+  it('adopts it without replacing a pod or closing a port, and goes back to up and forth', async () => {
+    clone = await server.create('blog');
+    const files = { '.gitignore': '.env', '.env': `PASSWORD=${PASSWORD}\n`, 'data/.gitkeep': '' };
+    first = await clone.push({ ...file(), ...files, 'www/index.html': 'one', 'mnt-a\\x2db.mount': '' });
+    await byHand('up');
+    const { uid } = await podOf();
+    const flags = ['--adopt', 'blog', '--env-file', `${clone.directory}/.env`, ...OFTEN];
+    const added = await git([
+      'add',
+      'blog',
+      ...server.flags('blog'),
+      ...flags,
+      '--status-token-file',
+      server.file('token'),
+    ]);
+    assert.doesNotMatch(added, /Warning/);
+    await git(['pause', 'blog']);
+    assert.match(await byHand('up'), /No changes[^]*after skein git resume blog/);
+    assert.match(await git(['ls']), /blog +main +- +Changed .*skein up has deployed web/);
+    await git(['resume', 'blog']);
+    assert.match(await git(['sync', 'blog', '--force']), /No changes[^]*blog is up to date/);
+    await ends('blog', await clone.push({ 'compose.yaml': composeFile({ web }) }), 'Deployed');
+    assert.equal((await podOf()).uid, uid);
+    for (const port of [8090, 8091]) await atLocalhost(port, 'one');
+  });
+
+  it("gives a commit that changes nothing a status, and stays with its branch when the forge's default changes", async () => {
+    const commit = await clone.push({ README: '' });
+    await until('its status', () =>
+      server.statuses.some((one) => one['path']?.endsWith(commit) && one['state'] === 'success'),
+    );
+    await clone.git(['checkout', '-b', 'next']);
+    await clone.push({ 'www/index.html': 'unreleased' }, 'next');
+    await clone.git(['checkout', 'main']);
+    await clone.git(['--git-dir', server.file('team/blog.git'), 'symbolic-ref', 'HEAD', 'refs/heads/next']);
+    assert.equal(await git(['sync', 'blog']), 'blog is up to date.\n');
+    await serves(':8090', 'one');
+  });
+
+  it('sets and unsets one variable', async () => {
+    assert.match(await git(['env', 'set', 'blog', "NOTE=it's $5 #1"]), /\+ variable NOTE/);
+    assert.equal(await inPod('echo "$PASSWORD $NOTE"'), `${PASSWORD} it's $5 #1\n`);
+    assert.match(await git(['env', 'ls', 'blog']), /^\(all\) +PASSWORD +\*+\nblog +NOTE +\*+$/m);
+    assert.match(await git(['env', 'unset', 'blog', 'NOTE']), /- variable NOTE/);
+    assert.match(await git(['env', 'unset', 'blog', 'NOTE'], 1), /has no variable NOTE/);
+  });
+
+  it('says what runs after a rollback and a stop', async () => {
+    const [before] = (await status('blog')).deployments;
+    await ends('blog', await clone.push({ 'www/index.html': 'two' }), 'Deployed');
+    await byHand('rollback');
+    assert.match(await git(['ls']), new RegExp(`blog +main +${before?.commit.slice(0, 8)} +RolledBack`));
+    assert.match(await git(['sync', 'blog']), /^blog was changed by hand: \w{8} runs; .*--force/);
+    await byHand('stop');
+    assert.match(await git(['ls']), /blog +main +\w{8} +Stopped/);
+    await git(['sync', 'blog', '--force']);
+    await serves(':8090', 'two');
+  });
+
+  it('deploys a commit of its history or a tag, and keeps it until told otherwise', async () => {
+    await clone.git(['tag', '-a', '-m', 'release', 'v2']);
+    await clone.git(['push', 'origin', 'v2']);
+    dump(await git(['deploy', 'blog', first.slice(0, 8)]));
+    await clone.push({ 'www/index.html': 'three' });
+    assert.match(await git(['sync', 'blog']), /^blog is pinned to/);
+    await serves(':8090', 'one');
+    assert.match(await git(['deploy', 'blog', 'v9'], 1), /has no tag v9\nNothing was changed/);
+    await git(['deploy', 'blog', 'v2']);
+    await serves(':8090', 'two');
+    const history = await git(['history', 'blog']);
+    dump(history + (await git(['ls'])));
+    assert.match(history, new RegExp(`Running .*\nblog +${first.slice(0, 8)} +Deployed`));
+    await git(['deploy', 'blog', '--latest']);
+    await serves(':8090', 'three');
+  });
+
+  it('sets a variable in the dashboard', async () => {
+    const browser = await Browser.open(chromiumProgram() ?? 'chromium');
+    try {
+      const { page, errors } = await browser.page();
+      await page.goto((await skein('ui', '--no-open')).stdout.trim());
+      await page.getByRole('link', { name: 'Projects' }).first().click();
+      await page.getByRole('link', { name: 'blog', exact: true }).first().click();
+      await page.getByRole('tab', { name: 'Git' }).click();
+      assert.match(await page.getByLabel('Earlier deployments').innerText(), new RegExp(first.slice(0, 8)));
+      await page.getByRole('tab', { name: 'Variables' }).click();
+      await page.getByLabel('Name', { exact: true }).fill('GREETING');
+      await page.getByLabel('Value', { exact: true }).fill('grüß dich');
+      await page.getByRole('button', { name: 'Set', exact: true }).click();
+      await until('the pod has it', async () => (await inPod('echo "$GREETING"')) === 'grüß dich\n');
+      await assertAccessible(page, 'Variables');
+      if (process.env['SKEIN_SCREENSHOTS'])
+        await page.screenshot({ path: `${process.env['SKEIN_SCREENSHOTS']}/git.png` });
+      await page.getByRole('button', { name: 'Unset GREETING' }).click();
+      await page.getByRole('dialog').getByRole('button', { name: 'Unset' }).click();
+      await until('it is gone', async () => (await inPod('echo "$GREETING"')) === '\n');
+      assert.deepEqual(errors, []);
+    } finally {
+      await browser.close();
+    }
+  });
+
+  it('gives a push no new port or path until an administrator allows it', async () => {
+    await ends('blog', await clone.push(file({ ports: [...web.ports, '8092:80'] })), 'Held');
+    assert.match(await git(['add', 'blog'], 1), /does not get port 8092 at localhost; --yes/);
+    await git(['add', 'blog', '--yes']);
+    await atLocalhost(8092, 'three');
+    const media = server.file('media');
+    await cluster.lab.exec(1, ['sh', '-c', `mkdir -p ${media}/films && echo film >${media}/films/a`]);
+    const { message = '' } = await ends(
+      'blog',
+      await clone.push(file({ volumes: [...web.volumes, `${media}/films:/films`] })),
+      'Failed',
+    );
+    assert.ok(message.includes(`skein git add blog --allow-path ${media}/films `), message);
+    await git(['add', 'blog', '--allow-path', media, '--accept']);
+    assert.equal(await inPod('cat /films/a'), 'film\n');
+    assert.match(await git(['add', 'blog', '--allow-path', `${media}/films`], 1), /cannot both be allowed/);
+  });
+
+  it('holds a file that is committed to a directory which has become a volume', async () => {
+    const { message = '' } = await ends('blog', await clone.push({ 'data/settings': '' }), 'Held');
+    assert.match(message, /what Git has at \.\/data does not arrive/);
+  });
+
+  it('connects a proxy and a project on its network, and replaces neither at the next deployment', async () => {
+    const stacks = await server.create('stacks');
+    const on = (edge: object, more = {}) =>
+      composeFile({ web: { ...WEB, networks: ['edge'], ...more } }, { networks: { edge } });
+    await stacks.push({
+      'proxy/compose.yaml': on({ name: 'edge' }, { ports: ['8093:80'] }),
+      'proxy/www/index.html': 'proxy',
+      'app/compose.yaml': on({ external: true }, { networks: { edge: { aliases: ['backend'] } } }),
+      'app/www/index.html': 'app',
+    });
+    dump(await git(['add', 'stacks', ...server.flags('stacks'), '--path', '*', ...OFTEN]));
+    // This BusyBox resolves names only with nslookup.
+    const fetch = `wget -T 3 -qO- $(nslookup -type=a backend | awk '/^Address: / { print $2 }')`;
+    await until('the proxy reaches it', async () => (await inPod(fetch, 'proxy')) === 'app');
+    const uids = async () => (await get('/api/v1/namespaces/proxy/pods')).items.map((one: Json) => one.metadata.uid);
+    const before = await uids();
+    await git(['sync', 'stacks', '--force']);
+    assert.deepEqual(await uids(), before);
+    await stacks.push({ app: null });
+    const { severity, remedy } = await until('the problem', async () =>
+      (await get('/skein/v1/problems')).items.find((one: Json) => one.about.name === 'app'),
+    );
+    assert.deepEqual([severity, /skein git add stacks/.test(remedy)], ['warning', true]);
+  });
+}
