@@ -21,6 +21,7 @@ import { DEFINITIONS as INVENTORY_DEFINITIONS } from '../src/features/federation
 import { PROTECTION_DEFINITION } from '../src/features/federation/protection/definition.js';
 import { linkRoutes } from '../src/features/federation/routes.js';
 import { DEFINITIONS as SERVICE_DEFINITIONS } from '../src/features/federation/services/resources.js';
+import { projectDataRoutes } from '../src/features/points/feature.js';
 import { buildRoutes } from '../src/features/builds/feature.js';
 import { registryRoutes } from '../src/features/registry/server/routes.js';
 import { rebootRoutes } from '../src/features/reboots/feature.js';
@@ -81,8 +82,12 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'GET alerts': ['the receivers of [alerts](../operate/alerts.md), without their URLs, and the alerts that are firing'],
   'POST alerts/test': ['sends a test message to all receivers, or to the one that `receiver` names'],
   'POST projects/*': [
-    '`projects/NAMESPACE/PROJECT/COMMAND` runs `restart`, `stop`, `start` or `rollback` for the [dashboard](../operate/dashboard.md#operate-a-compose-project), or lists `versions`; `?dryRun=true`. The answer is JSON lines',
+    '`projects/NAMESPACE/PROJECT/COMMAND` runs `restart`, `stop`, `start`, `rollback`, `rollbackData` or `rewind?to=MILLISECONDS` for the [dashboard](../operate/dashboard.md#operate-a-compose-project), or lists `versions`; `?dryRun=true`. The answer is JSON lines',
     "`patch` on the namespace's `deployments`, or `list` on its `secrets` for `versions`. The command uses the request's bearer token",
+  ],
+  'POST project-data/*': [
+    "`project-data/NAMESPACE/ACTION` lists, takes, drops, copies or rewinds to [points](../storage/rewind.md), and lists or restores the namespace's entries of the trash",
+    "on the namespace's `persistentvolumeclaims`: `list` for `points` and `trash`, `patch` for `take`, and `delete` for `rewind`, `copy`, `drop` and `restore`",
   ],
   'GET chaos': ['what `skein chaos` may do to that peer'],
   'POST chaos': ['kills, pauses or isolates that peer; 403 unless it runs with `--chaos`'],
@@ -152,6 +157,7 @@ function routeTable(): string {
     backupRoutes,
     linkRoutes,
     projectRoutes,
+    projectDataRoutes,
     rebootRoutes,
     rebalancingRoutes,
     registryRoutes,

@@ -87,6 +87,7 @@ const ROWS: Record<string, Record<string, string>> = {
     'Copies of a replicated': 'node/volumes/local/provisioner MAX_COPIES',
     'Labels of a claim': 'api/storage/trash MAX_LABELS_LENGTH',
     'Deleted volumes': 'node/volumes/trash/purge-plan MAX_DELETED_ENTRIES',
+    'Points on a node': 'node/volumes/points/retention MAX_POINTS_OF_NODE',
     'Volumes in a group': 'api/storage/lease-notes MAX_GROUP',
     'Connections to one': 'node/volumes/nfs/connections MAX_CONNECTIONS',
     'Saving the volumes': 'features/backups/controllers/backup-run NAMESPACE_VOLUME_HOURS*3600000',

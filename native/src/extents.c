@@ -7,6 +7,8 @@
  *   extents verify SUBVOLUME    reads all data from the disk at idle priority; damage gives EIO or EUCLEAN
  *   extents reclaim SUBVOLUME SCRATCH BYTES_PER_SECOND MAX_BYTES
  *                               moves what files still use of partly overwritten extents, and prints the bytes moved
+ *   extents exchange SUBVOLUME OTHER
+ *                               gives each of the two the other's name, in one step
  *
  * Data is moved by copying it to a temporary file in the directory SCRATCH and deduplicating the original against that.
  * The kernel compares both under its locks, so a concurrent write is never lost, and the file's times do not change.
@@ -265,6 +267,8 @@ static void begin(long *stack) {
     on_extent = add_piece, on_file_end = end_file;
     walk();
     finish();
-  } else must(-EINVAL);
+  } else if (command == 'e' && count == 4)
+    must(call(SYS_renameat2, AT_FDCWD, (long)arguments[2], AT_FDCWD, (long)arguments[3], RENAME_EXCHANGE));
+  else must(-EINVAL);
   call(SYS_exit_group, 0);
 }

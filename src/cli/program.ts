@@ -51,6 +51,11 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
       summary: 'Return a Compose project to its previous version',
       load: () => import('./commands/rollback.js'),
     },
+    {
+      name: 'rewind',
+      summary: "Return a project's data to an earlier time",
+      load: () => import('./commands/rewind.js'),
+    },
     { name: 'git', summary: 'Deploy Compose projects at every git push', load: () => import('./commands/git.js') },
     { name: 'apply', summary: 'Create or update objects from manifests', load: () => import('./commands/apply.js') },
     { name: 'scale', summary: 'Set the number of replicas', load: () => import('./commands/scale.js') },

@@ -1,4 +1,7 @@
-/** `skein volume trash list|restore|purge`. Each node keeps its own trash, which is reached through `nodes/proxy`. */
+/**
+ * `skein volume trash list|restore|purge`. Each node keeps its own trash, which is reached through `nodes/proxy`. A
+ * user without that right gets the entries of one namespace from a peer, and cannot purge.
+ */
 import { Option, type Command } from 'commander';
 import { UNDELETED } from '../api/backups/deleted-namespace.js';
 import { ApiError, isForbidden, isNotFound } from '../api/errors.js';
@@ -7,6 +10,7 @@ import { Quantity } from '../api/quantity.js';
 import { isReady } from '../api/readiness.js';
 import { NAMESPACES, NODES, PERSISTENTVOLUMECLAIMS } from '../api/resource.js';
 import { ANNOTATION } from '../api/storage/claims.js';
+import { dataRequest } from '../api/storage/points.js';
 import { isTrashId, isTrashRecord, TRASH_PATH, trashIdOf, trashSource } from '../api/storage/trash.js';
 import type { ListedTrash } from '../api/storage/trash.js';
 import type { PersistentVolumeClaim } from '../api/types/core-v1.js';
@@ -22,6 +26,8 @@ import { confirm } from './service.js';
 
 export interface Found extends ListedTrash {
   readonly node: string;
+  /** The user reaches it only as an entry of the claim's namespace. */
+  readonly isOwn?: true;
 }
 
 interface ListFlags extends ConnectionFlags {
@@ -54,7 +60,11 @@ export function configureTrash(trash: Command, context: CliContext): void {
     .option('-n, --namespace <name>', 'Only the data of claims in this namespace')
     .addOption(new Option('-o, --output <format>', 'Output format').choices(['wide', 'json']))
     .action(async (flags: ListFlags) => {
-      const { items, silent } = await listAll((await connect(flags, context)).client, flags, context);
+      const { client, namespace } = await connect(flags, context);
+      const { items, silent } = await listAll(client, flags, context).catch(async (error: unknown) => {
+        const own = await listOwn(client, flags.namespace ?? namespace, error);
+        return { ...own, items: own.items.filter(({ node }) => (flags.node ?? node) === node).sort(newestFirst) };
+      });
       context.stdout.write(flags.output === 'json' ? jsonText({ items }) : table(items, flags.output === 'wide'));
       failIfSilent(silent);
     });
@@ -65,9 +75,15 @@ export function configureTrash(trash: Command, context: CliContext): void {
     .option('--storage-class <name>', 'Storage class of the new claim (default: that of the former one)')
     .action(async (name: string, flags: RestoreFlags) => {
       const { client, namespace } = await connect(flags, context);
-      const entry = await find(client, name);
+      const entry = await find(client, name).catch(async (error: unknown): Promise<Found> => {
+        const own = (await listOwn(client, flags.namespace ?? namespace, error)).items.find(
+          (one) => nameOf(one) === name,
+        );
+        if (!own) throw new CliError(`the namespace ${flags.namespace ?? namespace} has no entry ${name} in the trash`);
+        return { ...own, isOwn: true };
+      });
       const claim = claimFor(entry, flags, namespace);
-      if (await goesToSuccessor(client, entry, claim)) {
+      if (!entry.isOwn && (await goesToSuccessor(client, entry, claim))) {
         const text = `the namespace ${claim.metadata.namespace} was deleted and created again since it had this data`;
         context.stderr.write(`Warning: ${printable(text)}, and may have other users now\n`);
         if (process.stdin.isTTY && flags.namespace === undefined) await confirm('Give them the data?', {}, context);
@@ -122,8 +138,17 @@ export async function listAll(client: HttpClient, flags: ListFlags, context: Cli
   await Promise.all(Array.from({ length: NODES_AT_ONCE }, ask));
   const items = found
     .filter(({ claim }) => flags.namespace === undefined || claim?.namespace === flags.namespace)
-    .sort((a, b) => b.trashedAt.localeCompare(a.trashedAt) || nameOf(a).localeCompare(nameOf(b)));
+    .sort(newestFirst);
   return { items, silent };
+}
+
+const newestFirst = (a: Found, b: Found) =>
+  b.trashedAt.localeCompare(a.trashedAt) || nameOf(a).localeCompare(nameOf(b));
+
+/** For a user whom the nodes have refused with `refusal`. Any other error is thrown again. */
+async function listOwn(client: HttpClient, namespace: string, refusal: unknown) {
+  if (!isForbidden(refusal)) throw refusal;
+  return client.connection.json<{ items: Found[]; silent: string[] }>(dataRequest(namespace, 'trash'));
 }
 
 function failIfSilent(silent: readonly string[]): void {
@@ -202,11 +227,12 @@ export async function restore(client: HttpClient, entry: Found, wanted: Persiste
     throw new CliError(`the claim ${namespace}/${name} exists: delete it first, or choose another name with --claim`);
   const { uid } = (present ?? (await client.create(PERSISTENTVOLUMECLAIMS, wanted))).metadata;
   try {
-    await client.connection.request({
-      method: 'POST',
-      path: pathOf(entry.node, entry.id),
-      query: { namespace, claim: name },
-    });
+    const { node, id, isOwn } = entry;
+    await client.connection.request(
+      isOwn
+        ? dataRequest(namespace, 'restore', { node, id, claim: name })
+        : { method: 'POST', path: pathOf(node, id), query: { namespace, claim: name } },
+    );
   } catch (error) {
     // After any other error the claim may have the data already.
     const isRefused = error instanceof ApiError && error.code >= 400 && error.code < 500;

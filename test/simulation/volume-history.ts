@@ -7,6 +7,7 @@ import { isUnfenced, LEASE_NAMESPACE, leaseNameOf, LINEAGE } from '../../src/nod
 import { GIVE_UP, LINKS } from '../../src/api/storage/lease-notes.js';
 import { DiskImage } from '../simulator/sim-snapshot-disk.js';
 import { SIM_VOLUME, VolumeMachine } from '../simulator/sim-volume-machine.js';
+import { PointUser } from './point-user.js';
 import { World } from './volume-world.js';
 
 /** After so long without a new fault, the cluster has done what it can. It is less than the minute after which copies are replaced anyway. */
@@ -177,6 +178,7 @@ class History {
     if (volumes) favoured[1] = 'torn move';
     if (world.parts) favoured.push('regroup', 'torn move', 'delete node');
     if (random.int(3) === 0) favoured.push('rest');
+    if (world.hasPoints) this.endings.add(new PointUser(world).start());
     await clock.run(random.int(15_000));
     for (let step = 0; step < 7 && world.problems.length === 0; step++) {
       for (const one of world.machines)
@@ -228,8 +230,8 @@ class History {
     if (!isCalm || !world.isQuorate || !world.isScaledUp || world.machines.length > world.peers.length) return;
     const { writer, failover } = world;
     if (world.machines.some((one) => one.isPaused && isHealthy(one))) world.fail('a writer stays frozen');
-    // What follows are promises of speed.
-    if (world.isCheap) return;
+    // What follows are promises of speed, for a pod that nobody stops.
+    if (world.isCheap || world.hasPoints) return;
     if (kind === 'full disk' && couldMove && !world.isManual && machine.wantsPod)
       world.fail('the pod stays on a read-only pool');
     if (!writer || !failover || !isHealthy(writer) || world.machines.some((one) => one.hasPoolFault || one.isCrowded))
@@ -349,6 +351,9 @@ export const runVolumeHistory = (seed: number, isTraced = false): Promise<World>
 
 export const runSlowHistory = (seed: number, isTraced = false): Promise<World> =>
   run(Object.assign(new World(seed, isTraced), { isCheap: true }));
+
+export const runPointHistory = (seed: number, isTraced = false): Promise<World> =>
+  run(Object.assign(new World(seed, isTraced), { hasPoints: true }));
 
 /** The first holder is `a`, and the first copy is on `b`. */
 export const runWorkerHistory = (seed: number, worker: string, isTraced = false): Promise<World> =>

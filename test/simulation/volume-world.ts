@@ -47,7 +47,7 @@ interface Promised {
 
 /** The pod's last write. */
 const instantOf = (content: Content | undefined): string | undefined =>
-  content?.label.startsWith('failover') ? instantOf(content.before) : content?.label;
+  content && /^(failover|rewind)/.test(content.label) ? instantOf(content.before) : content?.label;
 
 export class World implements VolumeWorld {
   readonly clock = new SimClock();
@@ -76,6 +76,9 @@ export class World implements VolumeWorld {
   /** The pod's affinity excludes this node. */
   shunned: string | undefined;
   isScaledUp = true;
+  hasPoints = false;
+  /** A user has stopped the pod for a rewind. */
+  isRewinding = false;
   isIdle = false;
   /** The scheduler avoids this node if it can. */
   drained: string | undefined;
@@ -294,12 +297,13 @@ export class World implements VolumeWorld {
     if (pod) {
       const name = pod.spec?.nodeName ?? '';
       const isDrained = name === this.drained && preferred.length > 0;
-      if (this.isScaledUp && this.isReady(name) && !isDrained && !pod.metadata.deletionTimestamp) return name;
+      if (this.isScaledUp && !this.isRewinding && this.isReady(name) && !isDrained && !pod.metadata.deletionTimestamp)
+        return name;
       this.deletePod();
       return undefined;
     }
     const candidates = preferred.length > 0 ? preferred : usable;
-    if (!this.isScaledUp || candidates.length === 0) return undefined;
+    if (!this.isScaledUp || this.isRewinding || candidates.length === 0) return undefined;
     const nodeName = candidates[this.random.int(candidates.length)] ?? '';
     const ownerReferences = [{ apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'db', uid: 'db', controller: true }];
     const matchFields = [{ key: 'metadata.name', operator: 'NotIn' as const, values: [this.shunned ?? 'none'] }];

@@ -3,6 +3,7 @@
  * agent's clock, so an agent can die between any two. What the real pool syncs is durable at once.
  */
 import { Readable } from 'node:stream';
+import type { Point } from '../../src/node/volumes/points/point.js';
 import { PoolError } from '../../src/node/volumes/pool/volume-pool.js';
 import type { Lineage } from '../../src/node/volumes/replicated/lineage.js';
 import type { Receipt } from '../../src/node/volumes/replicated/receipts.js';
@@ -47,6 +48,7 @@ export class DiskImage {
   volume: Content | undefined;
   snapshots = new Map<string, SimSnapshot>();
   lineage: Lineage = [];
+  points = new Map<string, { readonly point: Point; readonly content: Content }>();
   trash: Content[] = [];
   receipts = new Map<string, Receipt>();
   /** An old block has rotted. The volume and all snapshots share it, and no difference contains it. */
@@ -58,7 +60,7 @@ export class DiskImage {
     const { volume, snapshots, lineage, trash, receipts } = this;
     const parts = { volume, snapshots: new Map(snapshots), lineage, trash: [...trash], receipts: new Map(receipts) };
     const others = new Map([...this.others].map(([name, image]) => [name, image.copy()]));
-    return Object.assign(new DiskImage(), parts, { isRotten: this.isRotten, others });
+    return Object.assign(new DiskImage(), parts, { isRotten: this.isRotten, points: new Map(this.points), others });
   }
 
   /** Whether the volume or a snapshot has these writes. */

@@ -11,8 +11,12 @@ import type { Random } from '../../src/base/random.js';
 import type { Client } from '../../src/client/client.js';
 import { UnreachableError } from '../../src/client/http-connection.js';
 import { Informer } from '../../src/client/informer.js';
+import { LocalPoints } from '../../src/node/volumes/points/local-points.js';
+import { PointCopies, type PointCopiesDeps } from '../../src/node/volumes/points/point-copies.js';
+import { Rewinder } from '../../src/node/volumes/points/rewinder.js';
+import type { ReplicaDisk } from '../../src/node/volumes/replicated/replica-disk.js';
 import { PoolError } from '../../src/node/volumes/pool/volume-pool.js';
-import { createReplication, type Replication } from '../../src/node/volumes/replicated/replication.js';
+import { createReplication, hasItself, type Replication } from '../../src/node/volumes/replicated/replication.js';
 import type { SnapshotNumber } from '../../src/node/volumes/replicated/snapshot-number.js';
 import { CopyTransport, transferHandlers } from '../../src/node/volumes/replicated/transfer.js';
 import type { NodeHandlers } from '../../src/client/node-calls/calls.js';
@@ -20,9 +24,10 @@ import type { MemoryClient } from './memory-client.js';
 import type { PeerClock, SimClock } from './sim-clock.js';
 import { SimIntegrity } from './sim-integrity.js';
 import { SimNodeCalls } from './sim-node-calls.js';
+import { simPointDisk } from './sim-point-disk.js';
 import { memoryReceipts } from './sim-receipts.js';
 import { simReplicaPool } from './sim-replica-pool.js';
-import { DiskImage, SimSnapshotDisk, sizeOfStream, written, type Content } from './sim-snapshot-disk.js';
+import { DiskImage, includes, SimSnapshotDisk, sizeOfStream, written, type Content } from './sim-snapshot-disk.js';
 
 export const SIM_VOLUME = 'data';
 
@@ -31,12 +36,16 @@ export interface VolumeWorld {
   readonly clock: SimClock;
   readonly random: Random;
   readonly api: MemoryClient;
+  readonly machines: readonly VolumeMachine[];
   /** The pod writes nothing. */
   readonly isIdle: boolean;
   /** The pod's volumes in the order of mounting: {@link SIM_VOLUME}, and perhaps others. */
   readonly volumeNames: readonly string[];
   /** The volumes of each pod, as the agent sees them. One pod has all, unless given. */
   readonly uses: readonly (readonly string[])[] | undefined;
+  /** Users take points and rewind. */
+  readonly hasPoints: boolean;
+  fail(problem: string): void;
   /** The node that asks the others for its proofs. */
   readonly worker: string | undefined;
   logOf(machine: VolumeMachine): Logger;
@@ -63,6 +72,8 @@ interface Agent extends Replication {
   readonly clock: PeerClock;
   readonly integrity: SimIntegrity;
   readonly handlers: NodeHandlers;
+  readonly pointParts:
+    { readonly points: LocalPoints; readonly copies: PointCopies; readonly rewinder: Rewinder } | undefined;
 }
 
 /** A guard looks once a second. */
@@ -182,6 +193,7 @@ export class VolumeMachine {
       while (this.isBacklogged) await clock.sleep(1_000);
     };
     const disk = this.openPool(pause);
+    const points = world.hasPoints ? new LocalPoints(this.openPoints(pause), disk) : undefined;
     const integrity = new SimIntegrity(clock, (volume) =>
       this.imageOf(volume).isRotten ? ['volume', 'snapshot'] : [],
     );
@@ -190,7 +202,7 @@ export class VolumeMachine {
         ...base,
         nodes,
         volumes,
-        disk,
+        disk: points?.guarded() ?? disk,
         transport: new CopyTransport(this.calls(clock)),
         guard: {
           hold: (volume, ms) => Promise.resolve(this.hold(volume, ms)),
@@ -214,7 +226,11 @@ export class VolumeMachine {
             : undefined,
         registeredPeers: () => this.peers,
         events: { event: (_object, _type, reason) => world.onEvent(this, reason), flush: () => Promise.resolve() },
-        used: () => Promise.resolve(this.isPodHere ? (world.uses ?? [world.volumeNames]) : []),
+        used: () =>
+          Promise.resolve([
+            ...(this.isPodHere ? (world.uses ?? [world.volumeNames]) : []),
+            ...(this.agent?.pointParts?.rewinder.uses() ?? []),
+          ]),
         claims: { get: () => undefined },
         integrity,
         killWriters: (volume) => Promise.resolve(this.kill(volume)),
@@ -237,8 +253,44 @@ export class VolumeMachine {
       'kubelet.health': () => Promise.resolve(),
       'volumes.prove': (_, { caller }) => replication.liveness.readFor(caller.worker?.name),
     };
-    this.agent = { ...replication, clock, integrity, handlers: { ...handlers, ...proofs } };
+    const pointParts = points && this.pointParts({ ...base, ...replication, points, volumes }, disk);
+    const all = { ...handlers, ...proofs, ...pointParts?.copies.handlers(() => undefined) };
+    this.agent = { ...replication, clock, integrity, handlers: all, pointParts };
     for (const service of [...replication.services, nodes, volumes]) void service.start();
+  }
+
+  private pointParts(
+    parts: Replication & Pick<PointCopiesDeps, 'clock' | 'log' | 'points' | 'volumes'>,
+    disk: ReplicaDisk,
+  ): Agent['pointParts'] {
+    const has = async (volume: string) => (await parts.informer.synced, hasItself(volume, parts.leases, disk));
+    const deps = { ...parts, has, calls: this.calls(parts.clock), snapshotsOf: (volume: string) => disk.list(volume) };
+    const copies = new PointCopies(deps, this.name);
+    const isUsed = () => Promise.resolve(this.isPodHere || this.runsSinceMs !== undefined);
+    const rewinder = new Rewinder({ ...deps, copies, isUsed, trashed: () => Promise.resolve([]) }, this.name);
+    return { points: parts.points, copies, rewinder };
+  }
+
+  private openPoints(pause: () => Promise<void>) {
+    const imageOf = (volume: string) => {
+      if (this.isUnreadable) throw new PoolError('ERR_POOL', 'the pool cannot be mounted');
+      return this.imageOf(volume);
+    };
+    return simPointDisk({
+      volumes: this.world.volumeNames,
+      imageOf,
+      change: async (apply) => {
+        await pause();
+        if (this.isReadOnly) throw new PoolError('ERR_POOL', 'read-only file system');
+        apply();
+      },
+      onReplace: (volume, source) => {
+        if (this.runsSinceMs !== undefined) this.world.fail(`${this.label} rewound a volume under its pod`);
+        if (this.world.machines.some(({ canWrite }) => canWrite))
+          this.world.fail(`${this.label} rewound beside a writer`);
+        if (!includes(this.imageOf(volume).volume, source)) this.world.fail(`${this.label} rewound to foreign data`);
+      },
+    });
   }
 
   private openPool(pause: () => Promise<void>) {
@@ -284,9 +336,10 @@ export class VolumeMachine {
     agent?.leases.acquire(volume).catch(() => agent.clock.timer(1_000, () => this.acquire(volume)));
   }
 
-  private async startPod({ leases, clock }: Agent): Promise<void> {
+  private async startPod({ leases, clock, pointParts }: Agent): Promise<void> {
     this.isStarting = true;
     let isAcquired = true;
+    for (const volume of pointParts ? this.world.volumeNames : []) await pointParts?.rewinder.whenSettled(volume);
     for (const volume of this.world.volumeNames)
       isAcquired &&= await leases.acquire(volume).then(
         () => true,

@@ -25,6 +25,10 @@ const byteCount = optional(matching(/^\d{1,15}$/));
 const claim = { namespace: text, claim: text };
 const difference = { id: text, base: optional(text) };
 
+const POINTS = { callers: 'peers', body: 'json', maxBytes: MIB, deadline: ON_POOL } as const;
+const pointVersion = matching(/^[a-z0-9]{0,12}$/);
+const point = record({ volume: name, atMs: number, cause: text, version: text, bytes: optional(number) });
+
 const COPY = { deadline: ON_POOL, errors: { ERR_VOLUME_REFUSED: 409, ERR_POOL_FULL: 507 } } as const;
 const READS_VOLUME = { verb: 'get', resource: 'volumes', object: 'volume' } as const;
 const NFS = {
@@ -123,6 +127,66 @@ export const NODE_METHODS = {
     route: 'PUT /skein/v1/volumes/{volume}/{number}',
     parameters: { ...snapshot, set: optional(matching(/^[\w.,@-]{1,10000}$/)) },
     headers: { set: 'skein-snapshot-set' },
+    body: 'data',
+    result: { status: 204 },
+  },
+
+  // `api/storage/points.ts` describes points. A peer calls the first five for a user.
+  /** Lists the points of volumes that the node has itself. A volume without any gets the reason, if there is one. */
+  'points.list': {
+    ...COPY,
+    ...POINTS,
+    route: 'POST /skein/v1/points/list',
+    parameters: { volumes: listOf(name), withSizes: flag },
+    result: {
+      json: record({ points: listOf(point), refusals: listOf(record({ volume: name, why: text })), isShort: flag }),
+    },
+  },
+  /** Takes points of one instant. Returns the volumes whose point has not reached all their copies yet. */
+  'points.take': {
+    ...COPY,
+    ...POINTS,
+    route: 'POST /skein/v1/points/take',
+    parameters: { volumes: listOf(name), atMs: number, cause: matching(/^(update|manual)$/), version: pointVersion },
+    result: { json: listOf(name) },
+  },
+  /** `atMs` names the point that today's data becomes. Returns the volumes whose copies still have today's data. */
+  'points.rewind': {
+    ...COPY,
+    ...POINTS,
+    route: 'POST /skein/v1/points/rewind',
+    parameters: { targets: listOf(record({ volume: name, toMs: number })), atMs: number, version: pointVersion },
+    result: { json: listOf(name) },
+  },
+  /** Makes the volume `as` from a point. A claim waits for it on this node. */
+  'points.copy': {
+    ...COPY,
+    ...POINTS,
+    route: 'POST /skein/v1/points/copy',
+    parameters: { volume: name, toMs: number, as: name, bytes: number },
+    result: { status: 204 },
+  },
+  'points.drop': {
+    ...COPY,
+    ...POINTS,
+    route: 'POST /skein/v1/points/drop',
+    parameters: { volumes: listOf(name) },
+    result: { status: 204 },
+  },
+  /** Lists the names of the points that the node has of a volume. */
+  'points.names': {
+    ...COPY,
+    callers: READS_VOLUME,
+    route: 'GET /skein/v1/volume-points/{volume}',
+    parameters: { volume: name },
+    result: { json: listOf(text) },
+  },
+  /** The data is the difference from a snapshot of the volume that the node has. */
+  'points.receive': {
+    ...COPY,
+    callers: { verb: 'update', resource: 'volumes', object: 'volume' },
+    route: 'PUT /skein/v1/volume-points/{volume}/{point}',
+    parameters: { volume: name, point: name },
     body: 'data',
     result: { status: 204 },
   },

@@ -21,6 +21,7 @@ import { CliError, systemText } from '../failure.js';
 import { moved, movesOf, standIn } from '../moved-volumes.js';
 import { printable } from '../printers/printable.js';
 import { configureList } from '../volume-list.js';
+import { configurePoints } from '../volume-points.js';
 import { configureTrash } from '../volume-trash.js';
 
 type HttpClient = Awaited<ReturnType<typeof connect>>['client'];
@@ -50,6 +51,7 @@ export function configure(command: Command, context: CliContext): void {
       const moves = movesOf(move);
       await loadVolumes((await connect(flags, context)).client, directory, moves, context);
     });
+  configurePoints(command.command('points'), context);
   configureTrash(command.command('trash'), context);
 }
 

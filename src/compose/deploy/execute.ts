@@ -1,5 +1,6 @@
 /** The last two steps of every command: its plan is checked against the rules, and carried out. */
 import type { Stored } from '../../api/object.js';
+import { pointText } from '../../api/storage/points.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { printable } from '../../base/printable.js';
 import { hasFinished, serviceOf } from './changes.js';
@@ -15,6 +16,7 @@ import { Rollout } from './rollout.js';
 import { endedBy, reasonsToStay, refusalsOf, type Intent } from './rules.js';
 import type { Session } from './session.js';
 import { planUndo } from './undo-plan.js';
+import type { UpdatePoint } from './update-point.js';
 import { hasVersions } from './versions.js';
 
 /**
@@ -78,12 +80,23 @@ function refusalsToUndo(undo: Plan, observed: Observed, now: readonly Stored[]):
   return refusalsOf(undo, { command: 'rollback', observed: { ...observed, existing }, losses: [] });
 }
 
-async function afterFailure(session: Session, plan: Plan, observed: Observed, undo: Undo): Promise<void> {
+/** The command that returns to the data from before the update, for a project that was not rolled back. */
+function wayBack(point: UpdatePoint | undefined): string {
+  if (point?.atMs === undefined) return '';
+  const commands = point.version
+    ? 'skein rollback --data'
+    : `skein rewind --to ${pointText(point.atMs)} and skein rollback`;
+  return `To return to the earlier version with its data from before this update, run ${commands}\n`;
+}
+
+async function afterFailure(session: Session, plan: Plan, observed: Observed, undo: Undo, point?: UpdatePoint) {
   const { client, report } = session;
   const isUpdate = observed.existing.some(isWorkload) && operationsOf(plan).some(({ type }) => type === 'apply');
   const hasNeverRun = isUpdate && undo === 'if-safe' && wasFailing(observed) && !(await hasVersions(client));
   if (!isUpdate || hasNeverRun || undo === 'never')
-    return report.warning(`The project is left as it is; see skein get pods -n ${client.namespace}.\n`);
+    return report.warning(
+      `The project is left as it is; see skein get pods -n ${client.namespace}.\n${isUpdate ? wayBack(point) : ''}`,
+    );
   const now = await client.objects();
   const back = planUndo(plan, observed.existing, now);
   const reasons = [
@@ -92,24 +105,35 @@ async function afterFailure(session: Session, plan: Plan, observed: Observed, un
   ];
   if (reasons.length > 0) {
     const advice = 'Run skein up to go on, or skein rollback if the earlier version can read the data';
-    return report.warning(`The update is not rolled back: ${printable(reasons.join('; '))}. ${advice}.\n`);
+    return report.warning(
+      `The update is not rolled back: ${printable(reasons.join('; '))}. ${advice}.\n${wayBack(point)}`,
+    );
   }
   const known = new Set(observed.existing.map(({ metadata }) => metadata.uid));
   for (const job of now.filter((one) => hasFinished(one) && !known.has(one.metadata.uid)))
     report.warning(`Warning about data: ${serviceOf(job)} has run, and what it has changed is not rolled back\n`);
+  // A migration that fails at once, or that goes over the network, is not noticed.
+  if (point?.atMs !== undefined)
+    report.warning(`If the update has changed data, return that too with skein rewind --to ${pointText(point.atMs)}\n`);
   report.progress('Rolling back.\n');
   const isHealthy = await rollBack(session, back, observed);
   report.warning(`The update was rolled back${isHealthy ? '' : ', but the earlier version is not healthy either'}.\n`);
 }
 
-export async function execute(session: Session, plan: Plan, observed: Observed, undo: Undo = 'never'): Promise<void> {
-  const rollout = new Rollout(session, plan, observed);
+export async function execute(
+  session: Session,
+  plan: Plan,
+  observed: Observed,
+  undo: Undo = 'never',
+  point?: UpdatePoint,
+): Promise<void> {
+  const rollout = new Rollout(session, plan, observed, point);
   try {
     await rollout.run();
   } catch (error) {
     if (plan.steps.length === 0) throw error;
     session.report.failure(error);
-    await afterFailure(session, plan, observed, undo);
+    await afterFailure(session, plan, observed, undo, point);
     throw new ReportedError();
   }
   await rollout.perform(plan.after);

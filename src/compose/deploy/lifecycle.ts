@@ -20,6 +20,7 @@ import { foreignWorkloads } from './orphans.js';
 import { removedBy } from './plan.js';
 import { isWorkload } from './project-client.js';
 import { deployedImages, type Source } from './resolve.js';
+import { refuseDuringRewind } from './rewind-record.js';
 import { deploy } from './up.js';
 import { forgetVersions } from './versions.js';
 
@@ -64,6 +65,7 @@ export const down = (unlocked: Session, request: LifecycleRequest): Promise<void
 
 async function select({ client }: Session, request: LifecycleRequest, command: string) {
   const observed = await observe(client);
+  if (command !== 'stop') await refuseDuringRewind(client);
   const source = sourceOf(request, observed);
   const project = source?.project;
   const created = ({ metadata }: KubeObject) => metadata.creationTimestamp ?? '';

@@ -6,6 +6,7 @@ import type { Clock } from '../../base/clock.js';
 import { ApiError, isAlreadyExists, isConflict, isForbidden, isNotFound } from '../../api/errors.js';
 import type { KubeObject, Stored } from '../../api/object.js';
 import * as resources from '../../api/resource.js';
+import { dataRequest, type DataAction, type NamespacePoints } from '../../api/storage/points.js';
 import { isTrashRecord, TRASH_PATH, type TrashRecord } from '../../api/storage/trash.js';
 import type { Event, Node, PersistentVolumeClaim, Pod, Secret } from '../../api/types/core-v1.js';
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
@@ -15,6 +16,7 @@ import { KINDS, resourceOf, WORKLOADS } from '../translate/kinds.js';
 import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL } from '../translate/names.js';
 import { printable } from '../../base/printable.js';
 import { DeployError } from './environment.js';
+import { copyImages } from './image-copies.js';
 
 const FIELD_MANAGER = 'skein-up';
 /** Long enough for the cluster to elect a new sequencer. */
@@ -34,6 +36,9 @@ export const isRestored = (object: KubeObject): boolean =>
   !object.metadata.ownerReferences?.length;
 
 const trashPath = (node: string) => `/api/v1/nodes/${encodeURIComponent(node)}/proxy${TRASH_PATH}`;
+
+const isUnknownPath = (error: unknown) =>
+  error instanceof ApiError && (error.code === 404 || (error.code === 403 && !error.details?.kind));
 
 export class ProjectClient {
   private readonly labelSelector: string;
@@ -55,6 +60,32 @@ export class ProjectClient {
       await this.beforeWrite?.();
       await beforeWrite();
     });
+  }
+
+  /** The same project in another namespace. */
+  inNamespace(namespace: string): ProjectClient {
+    return new ProjectClient(this.client, this.clock, this.project, namespace, this.beforeWrite);
+  }
+
+  copyImagesTo(namespace: string, images: readonly string[]): Promise<void> {
+    return this.written(() => copyImages(this.client.connection, images, this.namespace, namespace));
+  }
+
+  /** All of a kind in the namespace, whoever made them. */
+  async everyOf<T extends KubeObject>(kind: resources.ResourceRef<T>): Promise<readonly Stored<T>[]> {
+    return (await this.retried(() => this.client.list<T>(kind, { namespace: this.namespace }))).items;
+  }
+
+  /** Undefined for a peer of a release without points, which knows no rule that allows the path either. */
+  points(withSizes = false): Promise<NamespacePoints | undefined> {
+    const list = () =>
+      this.client.connection.json<NamespacePoints>(dataRequest(this.namespace, 'points', { withSizes }));
+    return this.retried(list).catch(unless(isUnknownPath));
+  }
+
+  /** Every action can be repeated. */
+  data<T>(action: DataAction, body: object): Promise<T> {
+    return this.written(() => this.client.connection.json<T>(dataRequest(this.namespace, action, body)));
   }
 
   /**
@@ -105,9 +136,9 @@ export class ProjectClient {
   }
 
   /** A merge patch. Its fields belong to another manager, so the next `up` keeps them. */
-  patch(object: KubeObject, patch: object): Promise<KubeObject> {
+  patch(object: KubeObject, patch: object, resource = resourceOf(object)): Promise<KubeObject> {
     const { name = '' } = object.metadata;
-    return this.written(() => this.client.patch(resourceOf(object), this.namespace, name, 'merge', patch));
+    return this.written(() => this.client.patch(resource, this.namespace, name, 'merge', patch));
   }
 
   /** Undefined for a user who may not list them. */

@@ -1,4 +1,4 @@
-/** `rollback`: deploys a recorded version in place of the files. Data stays as it is. */
+/** `rollback`: deploys a recorded version in place of the files. With `--data`, it rewinds the volumes first. */
 import type { Stored } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { printable } from '../../base/printable.js';
@@ -10,11 +10,15 @@ import { republishedHosts } from './exposure.js';
 import { refuseUnfinished } from './import-marks.js';
 import { inspectImages, planInspections } from './inspection.js';
 import { withLock } from './lock.js';
-import { missingClaims, observe } from './observe.js';
+import { missingClaims, observe, type Observed } from './observe.js';
 import type { ProjectClient } from './project-client.js';
+import { readRewind, unfinishedText, type RewindRecord } from './rewind-record.js';
+import { startUsers } from './rewind-users.js';
+import { finishRewind, planRewind, QUESTION, resumed, rewindVolumes, type Consent } from './rewind.js';
 import { differs, staleHomes, translationOf, withoutRiskyJobs } from './rollback-plan.js';
 import { endedBy } from './rules.js';
 import { planUpdate } from './update-plan.js';
+import { UpdatePoint } from './update-point.js';
 import { readVersions, recordVersion, type Version } from './versions.js';
 import type { Session } from './session.js';
 
@@ -22,6 +26,8 @@ export interface RollbackRequest {
   readonly dryRun?: true;
   readonly rerun?: readonly string[];
   readonly discardContainerData?: true;
+  /** Present if the data returns too. It rejects unless the user agrees. */
+  readonly approveData?: Consent['approve'] | undefined;
 }
 
 const changesFor = (client: ProjectClient, { others }: Version, to: Translation, existing: readonly Stored[]) =>
@@ -52,21 +58,62 @@ async function movedImages(
   });
 }
 
-async function returnToVersion(session: Session, request: RollbackRequest): Promise<void> {
-  const { client, report } = session;
-  const observed = await observe(client);
-  const { existing, machines, claims } = observed;
-  refuseUnfinished(claims);
-  const { version: whole, isLast } = await chooseVersion(client, existing);
-  const { rerun = [] } = request;
+async function planReturn({ client }: Session, whole: Version, observed: Observed, rerun: readonly string[]) {
+  const { existing } = observed;
   const jobs = whole.services.filter(({ workload }) => workload.kind === 'Job').map(({ name }) => name);
   refuse(rerun.filter((name) => !jobs.includes(name)).map((name) => `--rerun: that version has no Job ${name}`));
   const { version, leftOut } = withoutRiskyJobs(whole, existing, rerun);
   const translation = translationOf(version, existing);
   const changes = await changesFor(client, version, translation, existing);
+  return { version, leftOut, translation, changes, plan: planUpdate({ translation, changes }, observed) };
+}
+
+/** An interrupted command may have deployed a part of its version, so the project no longer tells which that is. */
+async function versionOf(client: ProjectClient, { time, isLast }: NonNullable<RewindRecord['version']>) {
+  const version = (await readVersions(client)).find((one) => one.time === time);
+  if (version) return { version, isLast };
+  throw new DeployError('the version of the interrupted rollback is no longer recorded; run skein rewind --undo');
+}
+
+/** The earlier version starts only on its own data, and a failure is not taken back: that would mix them again. */
+async function returnWithData(session: Session, whole: Version, chosen: RewindRecord, rerun: readonly string[]) {
+  const { client } = session;
+  const record = await rewindVolumes(session, chosen);
+  const isLast = record.version?.isLast === true;
+  async function start(): Promise<void> {
+    const observed = await observe(client);
+    const { plan, translation } = await planReturn(session, whole, observed, rerun);
+    await execute(session, plan, observed);
+    await recordVersion(client, translation.services, session, { replacesLast: isLast });
+    await startUsers(session, record);
+    session.report.progress(doneText(client));
+  }
+  const both = record.mark !== '' && !isLast ? ', or skein rollback --data again for that data and its version' : '';
+  await finishRewind(session, start, `To get back the data that was replaced, run skein rewind --undo${both}.`);
+}
+
+const doneText = ({ project }: ProjectClient) =>
+  `Project ${printable(project)} is rolled back. Its files are unchanged, and the next skein up deploys them.\n`;
+
+async function returnToVersion(session: Session, request: RollbackRequest): Promise<void> {
+  const { client, report } = session;
+  const { rerun = [], approveData } = request;
+  const observed = await observe(client);
+  const { existing, machines, claims } = observed;
+  refuseUnfinished(claims);
+  const begun = await readRewind(client);
+  if (begun && !(approveData && begun.version)) refuse([unfinishedText(begun)]);
+  // Only recording its version again removes the one that an interrupted command was returning to.
+  if (begun?.isRewound && !(await readVersions(client)).some(({ time }) => time === begun.version?.time))
+    return request.dryRun
+      ? undefined
+      : finishRewind(session, () => startUsers(session, begun), doneText(client).trimEnd());
+  const { version: whole, isLast } = await (begun?.version
+    ? versionOf(client, begun.version)
+    : chooseVersion(client, existing));
+  const { version, leftOut, translation, changes, plan } = await planReturn(session, whole, observed, rerun);
   const why = isLast ? 'The project has changed since its last successful up. ' : '';
   report.progress(`${why}Returning to the version of ${printable(version.time)}.\n`);
-  const plan = planUpdate({ translation, changes }, observed);
   const leaving = endedBy(plan);
   const deleted = (await missingClaims(client, translation)).map(
     (name) => `that version needs the volume ${name}, which has been deleted; restore it first`,
@@ -84,13 +131,20 @@ async function returnToVersion(session: Session, request: RollbackRequest): Prom
     report.warning(
       `Warning: an Ingress serves ${host} again, without a proxy's passwords and allow lists; see skein up --routes\n`,
     );
+  if (approveData) {
+    const moment = { type: 'version', version: whole } as const;
+    const planned = begun
+      ? resumed(session, begun)
+      : await planRewind(session, observed, { volumes: [] }, () => moment);
+    if (request.dryRun) return;
+    await approveData(QUESTION);
+    return returnWithData(session, whole, { ...planned, version: { time: whole.time, isLast } }, rerun);
+  }
   report.progress('Data in volumes is not rolled back.\n');
   if (request.dryRun) return;
-  await execute(session, plan, observed, 'always');
+  await execute(session, plan, observed, 'always', await UpdatePoint.of(session, plan, observed));
   await recordVersion(client, translation.services, session, { replacesLast: isLast });
-  report.progress(
-    `Project ${printable(client.project)} is rolled back. Its files are unchanged, and the next skein up deploys them.\n`,
-  );
+  report.progress(doneText(client));
 }
 
 export const rollback = (session: Session, request: RollbackRequest): Promise<void> =>

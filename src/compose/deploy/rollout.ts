@@ -16,6 +16,7 @@ import { operationsOf, type Operation, type Plan, type Step } from './plan.js';
 import { exitText, ProgressJudge, restartsOf, statusOf, type Progress, type Stage } from './progress.js';
 import { isClaim, POLL_MS, type ProjectClient } from './project-client.js';
 import type { Session } from './session.js';
+import { isChange, type UpdatePoint } from './update-point.js';
 
 const SATISFIED: Readonly<Record<Condition, readonly Stage[]>> = {
   service_started: ['started', 'healthy', 'done'],
@@ -45,6 +46,8 @@ export class Rollout {
     private readonly session: Session,
     private readonly plan: Plan,
     private readonly observed: Observed,
+    /** Taken before the first change. */
+    private point?: UpdatePoint,
   ) {
     const { client, clock, timeoutMs } = session;
     this.client = client;
@@ -140,11 +143,19 @@ export class Rollout {
   private async start(step: Step): Promise<void> {
     const maxRestarts = step.start === 'new' ? MAX_RESTARTS.new : MAX_RESTARTS.updated;
     const earlier = await this.restartCounts();
+    if (isChange(step)) await this.takePoint();
     await this.perform(step.operations);
     this.judges.set(
       step.name,
       new ProgressJudge({ ...step, maxRestarts, earlier, isRestart: step.start === 'restarted' }),
     );
+  }
+
+  private async takePoint(): Promise<void> {
+    const { point } = this;
+    this.point = undefined;
+    const ready = this.plan.steps.filter((one) => !this.judges.has(one.name) && this.awaitedBy(one).length === 0);
+    await point?.take(ready, (operations) => this.perform(operations));
   }
 
   private async observe(service: Step, objects: readonly KubeObject[], pods: readonly Stored<Pod>[]): Promise<void> {

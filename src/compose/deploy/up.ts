@@ -40,8 +40,10 @@ import { annotation, EMPTY_PLAN, type DataMove, type Plan } from './plan.js';
 import { isClaim, isWorkload } from './project-client.js';
 import { deployedImages, isAbout, partOf, resolveImages, servicesNamed, type Images, type Source } from './resolve.js';
 import { isLeftOut, leftOutText, sharingTexts } from './restored-copy.js';
+import { refuseDuringRewind } from './rewind-record.js';
 import { summaryOf } from './summary.js';
 import { planUpdate } from './update-plan.js';
+import { UpdatePoint } from './update-point.js';
 import { recordVersion } from './versions.js';
 import type { Session } from './session.js';
 
@@ -263,7 +265,7 @@ export async function deploy(session: Session, source: Source, request: UpReques
   if (request.isDryRun) return whole;
   const lost = [...checked, ...losses].map((one) => ({ text: trashNotice(one), furtherPlaces: [] }));
   await request.approve?.([...lost, ...request.warnings.aboutData()]);
-  await execute(session, plan, observed, undo);
+  await execute(session, plan, observed, undo, await UpdatePoint.of(session, plan, observed));
   await recordVersion(client, translation.services, session, { rewritten: policies });
   return whole;
 }
@@ -286,6 +288,7 @@ export async function up(unlocked: Session, source: Source, request: UpRequest):
     const { client, report } = session;
     const observed = await observeSettled(session);
     if (!request.importer) refuseUnfinished(observed.claims);
+    await refuseDuringRewind(client);
     // An interrupted import has left these, and they hold its claims.
     for (const pod of observed.machines.pods.filter(isReceiver)) await client.discard(pod);
     const images = await resolveImages(session, source, observed, {

@@ -1,6 +1,7 @@
 /** The PersistentVolumeClaims of a project, collected while its services are translated. */
 import { parseQuantity } from '../../api/quantity.js';
 import { ANNOTATION, annotationOf } from '../../api/storage/claims.js';
+import { parsePoints, POINTS } from '../../api/storage/points.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { isRecord } from '../../base/is-record.js';
 import { ComposeError } from '../problems.js';
@@ -28,6 +29,8 @@ interface Claim {
   readonly origin: string;
   readonly bytes: number | undefined;
   readonly storageClass: string | undefined;
+  /** The value of the annotation {@link POINTS}. */
+  readonly points: string | undefined;
   readonly services: Set<string>;
 }
 
@@ -85,6 +88,9 @@ export class Claims {
     const storageClass = options?.get('storage_class').text();
     if (options?.get('backup').flag() === false)
       options.get('backup').warn(`has no effect on a claim: annotate ${name} with backup.skein.dev/skip=true`);
+    const points = options?.get('points').text();
+    const choice = parsePoints(points ?? 'true');
+    if (options && choice.type === 'invalid') throw options.get('points').error(choice.why.replace(`${POINTS} `, ''));
     const known = this.claims.get(name);
     if (known && known.origin !== origin) {
       const text = `${origin} and ${known.origin} would both be the claim ${name}; rename one`;
@@ -101,6 +107,7 @@ export class Claims {
       origin,
       bytes: bytes ?? known?.bytes,
       storageClass: storageClass ?? known?.storageClass,
+      points: points ?? known?.points,
       services: (known?.services ?? new Set<string>()).add(service),
     });
   }
@@ -165,7 +172,7 @@ export class Claims {
 
   /** `overlapping` has the services that can have several pods at once. */
   plans(namespace: string, project: string, overlapping: ReadonlySet<string>): ClaimPlan[] {
-    return Array.from(this.claims, ([name, { origin, bytes, services }]) => {
+    return Array.from(this.claims, ([name, { origin, bytes, points, services }]) => {
       const [kept, storageClassName] = [this.kept(name), this.classOf(name)];
       const isShared = services.size > 1 || [...services].some((one) => overlapping.has(one));
       const mode = isShared && !KEEPS_PODS_TOGETHER.has(storageClassName) ? 'ReadWriteMany' : 'ReadWriteOnce';
@@ -176,6 +183,7 @@ export class Claims {
       const owners = this.ownersOf(name);
       const annotations = {
         [PROJECT_ANNOTATION]: project,
+        ...(points !== undefined && { [POINTS]: points }),
         ...(directories.length > 0 && { [DIRECTORIES_ANNOTATION]: JSON.stringify(directories) }),
         ...(origin.startsWith('./') && { [DIRECTORY_ANNOTATION]: origin }),
         ...(owners.size > 0 && { [OWNERS_ANNOTATION]: JSON.stringify(Object.fromEntries(owners)) }),

@@ -21,6 +21,7 @@ import { hostPath } from './mounts/host-path.js';
 import type { Importer } from './imports/importer.js';
 import { localProvisioner } from './local/provisioner.js';
 import { objectSource } from './mounts/object-source.js';
+import { createPoints } from './points/points.js';
 import { FileKeeper } from './pool/file-keeper.js';
 import { MachinePool } from './pool/machine-pool.js';
 import { PoolRecovery } from './pool/recovery.js';
@@ -113,6 +114,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
       ...known,
       sharedWriters,
       leaveAlone: (volume) => space.leaveAlone(volume),
+      otherUses: () => points.rewinder.uses(),
       instance: readMachineInstance(),
       isRestarting: () => isServiceRestarting(known.command, process.env),
     },
@@ -136,6 +138,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
     nodeName,
   );
   const { usage, space } = createUsage(known, replicated, csi, nodeName);
+  const points = createPoints(known, replicated, space, nodeName, dataDir);
   const users = {
     unexport: nfs.unexport,
     kill: (volume: string, mounts: string) => replicated.killUsers(volume, mounts),
@@ -152,6 +155,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
         await recordUse(directory, volume);
         await replicated.leases.acquire(volume);
       },
+      whenSettled: (volume) => points.rewinder.whenSettled(volume),
       endedAtMs: (volume) => replicated.endedAtMs(volume),
       frozenClaims: () => frozenClaims(known, replicated),
     }),
@@ -164,6 +168,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
       space,
       trialCleaner(known),
       keeper,
+      points.keeper,
       recovery,
       new FileKeeper(known, nodeName),
       createFlashWear(known, replicated, nodeName),
@@ -174,13 +179,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
       volumes,
     ],
     data: { ...known, takeFrozen: replicated.takeFrozen, stateOf: (volume) => stateOf(replicated, dataDir, volume) },
-    leases: {
-      holders: () => replicated.holders(),
-      isHeld: (volume) => replicated.leases.holding().has(volume),
-      homesOf: (name) => replicated.homesOf(name),
-      undelivered: () => replicated.replicator.undelivered(),
-      killFrozen: () => replicated.leases.killFrozen(),
-    },
+    leases: leasesOf(replicated),
     freezes: replicated.freezes,
     servesNfs: nfs.isServing,
     use: (namespace, claim) => usage.of(namespace, claim),
@@ -191,11 +190,20 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
       'volumes.prove': (_, { caller }) => replicated.liveness.readFor(caller.worker?.name),
       ...archivesOf(known, replicated, nodeName),
       'archives.hold': ({ volumes: names }) => replicated.instants.hold(names),
+      ...points.handlers,
       ...nfs.handlers,
       ...roomHandlers({ ...known, node: nodeName, keeper }),
     },
   };
 }
+
+const leasesOf = (replicated: ReplicatedVolumes): NodeVolumes['leases'] => ({
+  holders: () => replicated.holders(),
+  isHeld: (volume) => replicated.leases.holding().has(volume),
+  homesOf: (name) => replicated.homesOf(name),
+  undelivered: () => replicated.replicator.undelivered(),
+  killFrozen: () => replicated.leases.killFrozen(),
+});
 
 type PoolParts = ReturnType<typeof createPool>['known'];
 

@@ -6,11 +6,12 @@ import { eachLine } from './json-lines.js';
 /** Resolves with whether the command has succeeded. Rejects if it was refused, or if its result is unknown. */
 export async function runCommand(
   api: Api,
-  { namespace, project, command, isDryRun }: ProjectRequest,
+  { namespace, project, command, isDryRun, toMs }: ProjectRequest,
   onMessage: (message: ProjectMessage) => void,
 ): Promise<boolean> {
   const path = [PROJECTS_PATH, ...[namespace, project, command].map(encodeURIComponent)].join('/');
-  const response = await api.request(isDryRun ? `${path}?dryRun=true` : path, { method: 'POST' });
+  const query = [...(isDryRun ? ['dryRun=true'] : []), ...(toMs === undefined ? [] : [`to=${toMs}`])].join('&');
+  const response = await api.request(query ? `${path}?${query}` : path, { method: 'POST' });
   let ok: boolean | undefined;
   const cause = await eachLine(response, (line) => {
     const message = JSON.parse(line) as ProjectMessage;

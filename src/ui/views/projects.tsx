@@ -144,7 +144,11 @@ function Project({ namespace, project }: Named): JSX.Element {
           { id: 'volumes', title: 'Volumes', show: () => <ProjectVolumes namespace={namespace} project={project} /> },
           { id: 'log', title: 'Log', show: () => <ProjectLog pods={pods} /> },
           { id: 'variables', title: 'Variables', show: () => <ProjectVariables of={found} git={git} /> },
-          { id: 'versions', title: 'Versions', show: () => <ProjectVersions key={commands.ended} of={found} /> },
+          {
+            id: 'versions',
+            title: 'Versions',
+            show: () => <ProjectVersions key={commands.ended} of={found} commands={commands} />,
+          },
           { id: 'backups', title: 'Backups', show: () => <ProjectBackups namespace={namespace} /> },
         ]}
       />

@@ -25,6 +25,7 @@ import type { Lease } from '../../../src/api/types/coordination-v1.js';
 import { archiveHandlers } from '../../../src/node/volumes/archives/volume-archives.js';
 import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import { VolumeBusyError } from '../../../src/node/volumes/mounts/payloads.js';
+import { createPoints } from '../../../src/node/volumes/points/points.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { ReplicatedVolumes } from '../../../src/node/volumes/replicated/replicated-volumes.js';
 import type { SnapshotNumber } from '../../../src/node/volumes/replicated/snapshot-number.js';
@@ -47,8 +48,8 @@ import { SimIntegrity } from '../../simulator/sim-integrity.js';
 
 const MIB = 2 ** 20;
 const CHANGES_NOTHING = /--version|quota enable|subvolume show|filesystem show|rootid/;
-const poolAt = (root: string, command: Command) =>
-  new MachinePool({ command, log: silentLogger }, { root, fileBytes: 256 * MIB });
+
+type Points = ReturnType<typeof createPoints>;
 
 export class Site {
   readonly clock = new ManualClock();
@@ -60,6 +61,11 @@ export class Site {
   readonly unlisted = new Set<string>();
   /** Asked before and after each program and each write but renewals, until it has killed an agent. */
   killsAt: ((step: string) => boolean) | undefined;
+  /** The bytes that nodes have sent each other, by the path of the call. */
+  readonly sent: { readonly path: string; bytes: number }[] = [];
+  poolBytes = 256 * MIB;
+  /** The agents look after points. */
+  hasPoints = false;
   /** The next release of a Lease is stored, but its author gets a timeout. */
   losesRelease = false;
   /** Programs and requests under way: the clock waits for them, so a slow disk costs nobody a Lease. */
@@ -77,7 +83,11 @@ export class Site {
   readonly calls = new NodeClient(this.clock, (to, options) => {
     const port = this.ports.get(to) ?? assert.fail(`no address of ${to}`);
     this.busy++;
-    return request({ ...options, host: '127.0.0.1', port, agent: false }).once('close', () => this.busy--);
+    const call = request({ ...options, host: '127.0.0.1', port, agent: false });
+    return call.once('close', () => {
+      this.sent.push({ path: options.path ?? '', bytes: call.socket?.bytesWritten ?? 0 });
+      this.busy--;
+    });
   });
 
   async idle(): Promise<void> {
@@ -174,7 +184,7 @@ async function createAgent(site: Site, node: string, root: string) {
         : Reflect.get(target, verb),
   });
   const h = harness(1, fed, site.clock);
-  const pool = poolAt(root, command);
+  const pool = new MachinePool({ command, log: silentLogger }, { root, fileBytes: site.poolBytes });
   const deps = {
     ...h,
     command,
@@ -201,12 +211,16 @@ async function createAgent(site: Site, node: string, root: string) {
       instance: { id: `${node}-${site.boots.get(node) ?? 0}`, uptimeMs: () => 0 },
       registeredPeers: () => undefined,
       hasMajority: () => true,
+      otherUses: () => points.rewinder.uses(),
       sharedWriters: () => Promise.resolve(undefined),
     },
     node,
     root,
   );
+  const parts = { ...deps, calls: site.calls, claims: h.informers.of(PERSISTENTVOLUMECLAIMS) };
+  const points: Points = createPoints(parts, volumes, { leaveAlone: () => Promise.resolve() }, node, root);
   const services = [
+    ...(site.hasPoints ? [points.keeper] : []),
     ...volumes.services,
     snapshotter({ ...deps, contents: h.informers.of(VOLUMESNAPSHOTCONTENTS), data: volumes.userSnapshots }, node),
   ];
@@ -224,10 +238,11 @@ async function createAgent(site: Site, node: string, root: string) {
     unpacked: (volume) => volumes.archives.unpacked(volume),
     loaded: (volume) => volumes.archives.loaded(volume),
   });
-  const server = await serveMethods({ ...transfers, ...archives });
+  const server = await serveMethods({ ...transfers, ...archives, ...points.handlers });
   site.ports.set(node, portOf(server));
   return {
     volumes,
+    points,
     pool: deps.pool,
     trash: deps.trash,
     kill,
@@ -248,6 +263,14 @@ export class Machine {
 
   get volumes(): ReplicatedVolumes {
     return this.agent.volumes;
+  }
+
+  get points(): Points {
+    return this.agent.points;
+  }
+
+  get pool(): MachinePool {
+    return this.agent.pool;
   }
 
   get mount(): string {

@@ -550,7 +550,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
   it('has a retained snapshot found by a new content, restored, and deleted with that', async () => {
     await inUse();
     await a.volumes.userSnapshots.take('data', 'retained');
-    await a.volumes.userSnapshots.send('retained', 'b');
+    await a.volumes.userSnapshots.send('retained', 'b', 'data');
     for (const snapshotHandle of ['retained', 'data', '../volumes/data']) {
       site.client.seed<KubeObject>(VOLUMESNAPSHOTCONTENTS, {
         metadata: { name: `of-${snapshotHandle.length}`, finalizers: [CONTENT_FINALIZER] },

@@ -18,6 +18,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import type { Client } from '../../../src/client/client.js';
 import { TenantWork } from '../../../src/client/tenant-work.js';
 import { problemLister } from '../../../src/cluster/problems.js';
+import type { NamespacePoints } from '../../../src/api/storage/points.js';
 import { createAlerts } from '../../../src/features/alerts/feature.js';
 import { Sender } from '../../../src/features/alerts/sender.js';
 import type { OpenTarget } from '../../../src/features/backups/controllers/actions.js';
@@ -25,6 +26,7 @@ import { backupControllers } from '../../../src/features/backups/controllers/con
 import { buildRoutes } from '../../../src/features/builds/feature.js';
 import { createNodeBuilds } from '../../../src/features/builds/node-feature.js';
 import { containersFor } from '../../../src/features/compose/containers.js';
+import { answer as answerAboutData } from '../../../src/features/points/actions.js';
 import { createRebalancing } from '../../../src/features/rebalancing/feature.js';
 import { SETTLE_MS } from '../../../src/features/rebalancing/nodes.js';
 import { Rebalancer } from '../../../src/features/rebalancing/rebalancer.js';
@@ -227,6 +229,28 @@ const builds = (world: FeatureWorld): Scenario => ({
   },
 });
 
+/** A request reads the claims of its own namespace, whatever they say about their volumes and points. */
+function points(world: FeatureWorld): Scenario {
+  let list: (namespace: string) => Promise<unknown>;
+  return {
+    feature({ client, clock }) {
+      const calls = new SimNodeCalls({ clock, caller: {}, delayMs: () => 1, connect: () => undefined });
+      list = (namespace) =>
+        answerAboutData({ client, clock, calls, namespace, mayCreateIn: () => false }, 'points', json({}));
+      return {};
+    },
+    async act() {
+      for (const namespace of [TENANT, BYSTANDER]) {
+        const { claims } = (await world.finish(list(namespace))) as NamespacePoints;
+        const own = world
+          .list(kinds.PERSISTENTVOLUMECLAIMS, namespace)
+          .filter(({ metadata }) => !metadata.deletionTimestamp);
+        assert.deepEqual(new Set(claims.map(({ uid }) => uid)), new Set(own.map(({ metadata }) => metadata.uid)));
+      }
+    },
+  };
+}
+
 function reboots(world: FeatureWorld): Scenario {
   let deps: RebootsDeps;
   return {
@@ -303,6 +327,7 @@ export const SCENARIOS = {
   alerts,
   backups,
   builds,
+  points,
   compose,
   sleep,
   registry,

@@ -1,7 +1,7 @@
 /**
- * Runs `restart`, `stop`, `start` and `rollback` of a Compose project for the dashboard (ADR 79). Each command runs in
- * a process of its own, which calls this peer's API with the caller's token and has no other credentials. A command
- * goes on when its caller leaves, and ends with the agent.
+ * Runs `restart`, `stop`, `start`, `rollback` and `rewind` of a Compose project for the dashboard (ADR 79). Each
+ * command runs in a process of its own, which calls this peer's API with the caller's token and has no other
+ * credentials. A command goes on when its caller leaves, and ends with the agent.
  */
 import { fork } from 'node:child_process';
 import { ApiError, badRequest, notFoundPath } from '../../../api/errors.js';
@@ -37,7 +37,10 @@ function requestOf({ pathname, searchParams }: URL): ProjectRequest | undefined 
   const [namespace = '', project = '', word, ...more] = pathname.slice(PROJECTS_PATH.length + 1).split('/');
   const command = PROJECT_COMMANDS.find((one) => one === word);
   const isValid = more.length === 0 && dns1123Label(namespace).length === 0 && /^[\w-]{1,253}$/.test(project);
-  return command && isValid ? { namespace, project, command, isDryRun: searchParams.has('dryRun') } : undefined;
+  const to = searchParams.get('to') ?? '';
+  const point = /^\d{1,15}$/.test(to) && { toMs: Number(to) };
+  if (!command || !isValid || (command === 'rewind' && !point)) return undefined;
+  return { namespace, project, command, isDryRun: searchParams.has('dryRun'), ...point };
 }
 
 /** This only decides who may start a process. Each request of that process is authorized by itself. */

@@ -77,6 +77,8 @@ export interface ClaimVolumesDeps {
   readonly pool: Pick<VolumePool, 'find'>;
   /** Resolves when this machine may write to a volume that has copies, and has its data. */
   readonly acquire: (volume: string, directory: string) => Promise<void>;
+  /** Resolves when the volume is not being rewound. */
+  readonly whenSettled?: (volume: string) => Promise<void>;
   /** When this node last ended who writes to a volume; 0: never. */
   readonly endedAtMs: (volume: string) => Promise<number>;
   /** The claims whose writers this node has frozen. Absent where pods have no files. */
@@ -186,6 +188,7 @@ export class ClaimVolumes implements ClaimMounter {
     if (spec?.local) return this.deps.hostPath({ path: spec.local.path, type: 'Directory' });
     if (spec?.nfs) return mountNfs(this.deps.command, spec.nfs, spec.mountOptions ?? [], join(directory, 'mount'));
     if (spec?.csi?.driver === SKEIN_DRIVER) {
+      await this.deps.whenSettled?.(spec.csi.volumeHandle);
       if (annotationOf(volume, COPIES) !== undefined) await this.deps.acquire(spec.csi.volumeHandle, directory);
       const path = await this.deps.pool.find(spec.csi.volumeHandle);
       if (path === undefined) throw new VolumeError(`the data of volume ${metadata.name} is not on this machine`);

@@ -82,6 +82,14 @@ export class BtrfsPool implements VolumePool {
     await this.room.makeRoom();
   }
 
+  /** Swaps the data of two volumes of one size. Atomic and durable. */
+  async exchange(name: string, other: string): Promise<void> {
+    const quota = this.quotaOf(other);
+    await this.extents.exchange(await this.need(name), await this.need(other));
+    this.quotas.set(name, quota).delete(other);
+    await this.btrfs('filesystem', 'sync', this.root);
+  }
+
   async find(name: string): Promise<string | undefined> {
     checkVolumeName(name);
     const path = join(this.root, name);

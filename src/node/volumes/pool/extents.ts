@@ -72,6 +72,14 @@ export class Extents {
     );
   }
 
+  /** Gives each subvolume the other's name, so that no crash and no reader finds one of the names missing. */
+  async exchange(subvolume: string, other: string): Promise<void> {
+    outputOf(
+      await this.run(['exchange', subvolume, other], { timeoutMs: 60_000, disk: other }),
+      `replace ${subvolume}`,
+    );
+  }
+
   private async run(args: readonly string[], options: CommandOptions): Promise<CommandResult> {
     try {
       await (this.installed ??= this.install());

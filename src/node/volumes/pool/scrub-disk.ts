@@ -6,6 +6,7 @@ import { fallBackOn, unlessMissing } from '../../../base/expected-errors.js';
 import { CommandError, runOrThrow, type Command } from '../../../platform/host/command.js';
 import { isMountPoint } from '../../../platform/host/mounts.js';
 import { compareNumbers, parseNumber } from '../replicated/snapshot-number.js';
+import { POINT } from '../replicated/snapshots.js';
 import { eraseSubvolume } from '../trash/erase.js';
 import { MAKING } from './btrfs-pool.js';
 import type { Part } from './integrity.js';
@@ -114,7 +115,8 @@ export class PoolScrubDisk implements ScrubDisk {
       for (const name of await this.namesIn(folder)) {
         const [volume = '', text] = name.slice(0, name.length - ending.length).split('@');
         const number = name.endsWith(ending) && parseNumber(text);
-        if (number) found.push({ volume, number, path: join(this.pool.mount, folder, name) });
+        if (number && !volume.startsWith(POINT))
+          found.push({ volume, number, path: join(this.pool.mount, folder, name) });
       }
     }
     return found.sort((a, b) => compareNumbers(a.number, b.number));

@@ -15,11 +15,14 @@ import { STORAGECLASSES } from '../../../api/resource.js';
 import { allowsNode, classOfVolume, nodesOfVolume } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
+import type { StorageClass } from '../../../api/types/storage-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import { Informer, type Lister } from '../../../client/informer.js';
 import { loadingNameOf } from '../archives/volume-archives.js';
 import type { MachinePool } from '../pool/machine-pool.js';
+import { LocalPoints } from '../points/local-points.js';
+import { PoolPointDisk } from '../points/pool-point-disk.js';
 import { HeldInstants } from '../snapshots/held-instants.js';
 import { UserSnapshots } from '../snapshots/user-snapshots.js';
 import type { Disposal } from '../trash/trash.js';
@@ -27,11 +30,17 @@ import { WriterGuard, type GuardProgram } from '../../../platform/host/writer-gu
 import { ArchiveData } from './archive-data.js';
 import { Freezes } from './freezes.js';
 import type { SnapshotSet } from './groups.js';
-import { isRolledBack, volumeOfLease } from './lease-plan.js';
+import { volumeOfLease } from './lease-plan.js';
 import type { LocalReplica } from './local-replica.js';
 import { receiptFiles } from './receipts.js';
 import { PoolReplicaDisk, type PoolReplicaDiskDeps } from './replica-disk.js';
-import { createReplication, isDriversVolume, type Replication, type ReplicationDeps } from './replication.js';
+import {
+  createReplication,
+  hasItself,
+  isDriversVolume,
+  type Replication,
+  type ReplicationDeps,
+} from './replication.js';
 import type { SnapshotNumber } from './snapshot-number.js';
 import { CLONE, Snapshots, type TakeFrozen } from './snapshots.js';
 import { CopyTransport, type Receiver } from './transfer.js';
@@ -61,6 +70,8 @@ export interface ReplicatedVolumesDeps extends Pick<ReplicationDeps, 'leaveAlone
   readonly contents: CopySizeDeps['contents'];
   readonly calls: NodeCalls;
   readonly events: EventRecorder;
+  /** Groups of volumes that the agent itself is writing to. */
+  readonly otherUses?: () => readonly (readonly string[])[];
   /** What processes that have a CSI driver's volume are known by; undefined when it is none, or not here. */
   readonly sharedWriters: (volume: string) => Promise<string | undefined>;
 }
@@ -75,6 +86,10 @@ export class ReplicatedVolumes implements Receiver {
   readonly userSnapshots: UserSnapshots;
   readonly archives: ArchiveData;
   readonly instants: HeldInstants;
+  readonly points: LocalPoints;
+  readonly pointDisk: PoolPointDisk;
+  readonly classes: Informer<StorageClass>;
+  readonly users: Replication['users'];
   private readonly informer: Informer<Lease>;
   private readonly guard: WriterGuard;
   private readonly disk: PoolReplicaDisk;
@@ -102,11 +117,13 @@ export class ReplicatedVolumes implements Receiver {
     this.freezes = new Freezes(clock);
     this.disk = new PoolReplicaDisk({ ...deps, snapshots: () => this.snapshots() });
     this.transport = new CopyTransport(deps.calls);
-    const classes = new Informer(deps, STORAGECLASSES);
-    const { services, informer, leases, liveness, replica, replicator } = createReplication(
+    this.pointDisk = new PoolPointDisk({ ...deps, snapshots: () => this.snapshots() });
+    this.points = new LocalPoints(this.pointDisk, this.disk);
+    const classes = (this.classes = new Informer(deps, STORAGECLASSES));
+    const { services, informer, leases, liveness, replica, replicator, users } = createReplication(
       {
         ...deps,
-        disk: this.disk,
+        disk: this.points.guarded(),
         guard: this.guard,
         beforeFreeze: () => this.freezes.commandsStarted(),
         receipts: receiptFiles(dataDir),
@@ -115,7 +132,7 @@ export class ReplicatedVolumes implements Receiver {
           const storageClass = classes.get('', classOfVolume(volume));
           return storageClass ? allowsNode(storageClass, metadata.labels) : classes.hasSynced;
         },
-        used: () => volumeUses(dataDir),
+        used: async () => [...(await volumeUses(dataDir)), ...(deps.otherUses?.() ?? [])],
         // Those that wait for the disk cannot exit, but never return to their program.
         killWriters: async (volume) =>
           this.guard.kill(volume, await poolWriters(pool.mount, volume)).catch((error: unknown) => {
@@ -126,6 +143,7 @@ export class ReplicatedVolumes implements Receiver {
     );
     [this.informer, this.leases, this.replica, this.replicator] = [informer, leases, replica, replicator];
     this.liveness = liveness;
+    this.users = users;
     this.services = [...services, classes];
     const has = (volume: string) => this.has(volume);
     const othersLease = (volume: string) => this.othersLease(volume);
@@ -206,11 +224,14 @@ export class ReplicatedVolumes implements Receiver {
     isTrusted: boolean,
     set?: SnapshotSet,
   ): Promise<void> {
+    // A user's snapshot may be a difference from a snapshot of its volume.
+    const source = this.deps.contents.get('', volume)?.spec.source.volumeHandle ?? volume;
     return this.replica.receive(
       volume,
       number,
       content,
-      async () => (isTrusted ? undefined : { clock: this.deps.clock, bytes: await sizeOfCopy(this.deps, volume) }),
+      async () =>
+        isTrusted ? undefined : { clock: this.deps.clock, volume: source, bytes: await sizeOfCopy(this.deps, volume) },
       set,
     );
   }
@@ -228,9 +249,8 @@ export class ReplicatedVolumes implements Receiver {
    * lost.
    */
   async has(volume: string): Promise<boolean> {
-    if ((await this.othersLease(volume)) || !(await this.disk.hasVolume(volume))) return false;
-    const lease = this.leaseOf(volume);
-    return !lease || !isRolledBack(lease, { hasVolume: true, snapshots: await this.list(volume) });
+    await this.informer.synced;
+    return hasItself(volume, this.leases, this.disk);
   }
 
   private async othersLease(volume: string): Promise<Lease | undefined> {
@@ -241,6 +261,7 @@ export class ReplicatedVolumes implements Receiver {
   /** Moves the volume, or this machine's newest copy of it, to the trash, and removes everything else of it. */
   async forget(volume: string, disposal: Disposal): Promise<void> {
     const note = disposal.note ?? 'This is a copy. It may lack the last writes.';
+    await this.points.drop(volume);
     if (!(await this.has(volume))) await this.userSnapshots.remove(volume, { ...disposal, note });
     await this.deps.trash.put(volume, disposal);
     await this.deps.trash.eraseScratch(loadingNameOf(volume));

@@ -21,7 +21,7 @@ import type { WriterGuard } from '../../../platform/host/writer-guard.js';
 import { mayBeCutShort } from './departures.js';
 import type { OnDisk } from './held-lease.js';
 import { LastCopies, type LastCopiesDeps } from './last-copies.js';
-import { isUnfenced, LEASE_NAMESPACE } from './lease-plan.js';
+import { isRolledBack, isUnfenced, LEASE_NAMESPACE } from './lease-plan.js';
 import { Liveness, type LivenessDeps } from './liveness.js';
 import { LocalReplica } from './local-replica.js';
 import { lostVolumes } from './lost-volumes.js';
@@ -61,6 +61,7 @@ export interface Replication {
   readonly informer: Informer<Lease>;
   readonly leases: WriteLeases;
   readonly replica: LocalReplica;
+  readonly users: Pick<VolumePods, 'of'>;
   readonly liveness: Pick<Liveness, 'readFor'>;
   /** The one of the services that stops first. */
   readonly lastCopies: Service;
@@ -70,6 +71,13 @@ export interface Replication {
 /** Whether the volume belongs to a CSI driver, whose data all machines reach. */
 export const isDriversVolume = (volume: PersistentVolume | undefined): boolean =>
   (volume?.spec?.csi?.driver ?? SKEIN_DRIVER) !== SKEIN_DRIVER;
+
+/** See `ReplicatedVolumes.has`. The Leases must be known. */
+export async function hasItself(volume: string, leases: WriteLeases, disk: ReplicaDisk): Promise<boolean> {
+  if ((leases.leaseOf(volume) && !leases.isMine(volume)) || !(await disk.hasVolume(volume))) return false;
+  const lease = leases.leaseOf(volume);
+  return !lease || !isRolledBack(lease, { hasVolume: true, snapshots: await disk.list(volume) });
+}
 
 export function createReplication(deps: ReplicationDeps, node: string): Replication {
   const { disk, guard, nodes, volumes, registeredPeers } = deps;
@@ -167,7 +175,7 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
   const moved = new MovedCopies({ ...deps, leases, replica }, node);
   const lastCopies = new LastCopies({ ...deps, leases, replicator }, node);
   const services = [leases, replicator, lost, redundancy, moved, pods, informer, lastCopies];
-  return { services, informer, leases, replica, replicator, lastCopies, liveness };
+  return { services, informer, leases, replica, replicator, lastCopies, liveness, users };
 }
 
 /** Connects the Leases to the guard, and to the Events of the claims. */

@@ -5,11 +5,11 @@
  * `.new` until then.
  */
 import { mkdir, readdir, rename } from 'node:fs/promises';
-import { basename, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import type { Command } from '../../../platform/host/command.js';
 import type { Clock } from '../../../base/clock.js';
-import { syncDirectory } from '../../../base/directories.js';
+import { renameForGood, syncDirectory } from '../../../base/directories.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { exists } from '../../../base/expected-errors.js';
 import { checkVolumeName, type PoolSpace } from '../pool/volume-pool.js';
@@ -24,13 +24,18 @@ import { compareNumbers, numberText, parseNumber, type SnapshotNumber } from './
 
 /** Begins the names of snapshots that are there only while a volume is copied. */
 export const CLONE = 'clone-';
+/** Begins the names of points. Releases without points take them for clones, and erase them when they start. */
+export const POINT = `${CLONE}point-`;
 const DONE = '.done';
 const NEW = '.new';
 /** Snapshots of a volume that stay: the last one sent, and the one before in case that did not arrive. */
 const KEPT = 2;
 
 /** What it takes to receive a copy from a worker, which is not trusted. */
-export type FromWorker = Omit<Untrusted, 'signal'>;
+export interface FromWorker extends Omit<Untrusted, 'signal'> {
+  /** The volume whose snapshots the stream may build on, if the stream has another name. */
+  readonly volume?: string;
+}
 
 /** Takes the snapshots while the writers of all the volumes are frozen. */
 export type TakeFrozen = (snapshots: readonly { volume: string; source: string; path: string }[]) => Promise<void>;
@@ -49,6 +54,8 @@ export class Snapshots {
   private readonly fromWorkers = new Map<string, AbortController>();
   /** By volume, the snapshot that waits for the rest of its set. */
   private readonly staged = new Map<string, SnapshotNumber>();
+  /** The paths that {@link sendAgainst} is reading as a base, once for each stream. */
+  private readonly bases: string[] = [];
   private readonly renames: Renames;
   private readonly turns = new KeyedMutex();
   private readonly subvolumes: Subvolumes;
@@ -84,12 +91,27 @@ export class Snapshots {
     await this.clones.prepare();
   }
 
-  /** Removes all whose volumes have such names. */
+  /** Removes all whose volumes have such names, except for points. */
   async forgetAll(prefix: string): Promise<void> {
     for (const directory of [this.own, this.received]) {
       for (const name of await readdir(directory))
-        if (name.startsWith(prefix)) await this.delete(join(directory, name));
+        if (name.startsWith(prefix) && !name.startsWith(POINT)) await this.delete(join(directory, name));
     }
+  }
+
+  /** The names with this beginning that have a complete snapshot. */
+  async names(prefix: string): Promise<string[]> {
+    const own = (await readdir(this.own)).filter((name) => !name.endsWith(NEW));
+    const received = (await readdir(this.received)).filter((name) => name.endsWith(DONE));
+    const found = [...own, ...received].filter((name) => name.startsWith(prefix));
+    return [...new Set(found.map((name) => name.slice(0, name.indexOf('@'))))];
+  }
+
+  /** Gives all snapshots of one name another, durably. */
+  async rename(from: string, to: string): Promise<void> {
+    checkVolumeName(to);
+    for (const { path } of await this.find(from))
+      await renameForGood(path, join(dirname(path), to + basename(path).slice(from.length)));
   }
 
   /** Lists all complete snapshots of a volume. */
@@ -167,16 +189,24 @@ export class Snapshots {
 
   /** Streams a snapshot, or its delta from an earlier one if given. The stream fails if btrfs does. */
   async send(volume: string, number: SnapshotNumber, base?: SnapshotNumber, signal?: AbortSignal): Promise<Readable> {
-    const found = await this.find(volume);
-    const pathOf = (wanted: SnapshotNumber) => found.find((one) => compareNumbers(one.number, wanted) === 0)?.path;
-    const kept = pathOf(number);
-    if (!kept) throw new Error(`there is no snapshot ${numberText(number)} of ${volume} on this machine`);
-    // The name is sent with the stream: with a copy's suffix, the receiver would treat it as complete from the first
-    // byte on.
+    const path = await this.sendable({ volume, number });
+    const parent = base && (await this.find(volume)).find((one) => compareNumbers(one.number, base) === 0)?.path;
+    return parent ? this.subvolumes.sendDifference(path, parent, signal) : this.subvolumes.send(path, parent, signal);
+  }
+
+  /** Streams a point or a user's snapshot as its difference from a snapshot of its volume, which stays meanwhile. */
+  async sendAgainst(named: Member, base: Member, signal?: AbortSignal): Promise<Readable> {
+    const [path, parent] = [await this.sendable(named), await this.pathOf(base.volume, base.number)];
+    this.bases.push(parent);
+    return this.subvolumes.sendDifference(path, parent, signal, () => this.bases.splice(this.bases.indexOf(parent), 1));
+  }
+
+  /** The name is sent with the stream: with a copy's suffix, the receiver would treat it as complete at once. */
+  private async sendable({ volume, number }: Member): Promise<string> {
+    const kept = await this.pathOf(volume, number);
     const path = join(this.own, basename(kept, DONE));
     if (path !== kept) await this.subvolumes.take(kept, path);
-    const parent = base && pathOf(base);
-    return parent ? this.subvolumes.sendDifference(path, parent, signal) : this.subvolumes.send(path, parent, signal);
+    return path;
   }
 
   /**
@@ -192,7 +222,7 @@ export class Snapshots {
     fromWorker?: FromWorker,
   ): Promise<void> {
     await this.takeIn({ volume, number }, content, fromWorker, async (path) => {
-      const ticket = this.shared?.naming.expect();
+      const ticket = this.sharedBy(volume)?.naming.expect();
       const sync = () => syncDirectory(this.received);
       const keep = async () => {
         await rename(path, `${path}${DONE}`);
@@ -229,6 +259,11 @@ export class Snapshots {
     }
   }
 
+  /** A round must not wait for a point, which may in turn wait for that round to have made way. */
+  private sharedBy(name: string): Snapshots['shared'] {
+    return name.startsWith(POINT) ? undefined : this.shared;
+  }
+
   private stagedName(volume: string): string | undefined {
     const number = this.staged.get(volume);
     return number && memberText({ volume, number });
@@ -246,7 +281,7 @@ export class Snapshots {
     const abort = new AbortController();
     this.fromWorkers.get(volume)?.abort(new Error(`another copy of ${volume} is arriving`));
     this.fromWorkers.set(volume, abort);
-    const sender: Sender = { ...fromWorker, trust: 'worker', volume, signal: abort.signal };
+    const sender: Sender = { volume, ...fromWorker, trust: 'worker', signal: abort.signal };
     try {
       await this.turns.take(volume, () => this.keep(path, content, onArrived, sender));
     } finally {
@@ -267,7 +302,7 @@ export class Snapshots {
     const name = basename(path);
     if (this.receiving.has(name)) throw new Error(`${name} is being received already`);
     this.receiving.add(name);
-    const ticket = this.shared?.writeBack.expect();
+    const ticket = this.sharedBy(name)?.writeBack.expect();
     try {
       if (await exists(path)) await this.delete(path);
       await this.subvolumes.receive(path, content, sender, ticket);
@@ -287,7 +322,7 @@ export class Snapshots {
     const staged = this.staged.get(volume);
     if (staged && found.some(({ number }) => compareNumbers(number, staged) >= 0)) this.staged.delete(volume);
     for (const { number, path } of found.slice(newest)) {
-      if (!keep.some((one) => compareNumbers(one, number) === 0)) await this.delete(path);
+      if (!keep.some((one) => compareNumbers(one, number) === 0) && !this.bases.includes(path)) await this.delete(path);
     }
     await this.sweep(volume);
   }

@@ -39,7 +39,7 @@ export const isRefused = (error: unknown): boolean => (error as NodeJS.ErrnoExce
 export const isNoRoom = (error: unknown): boolean => (error as NodeJS.ErrnoException).code === 'ERR_POOL_FULL';
 
 /** Returns undefined for a trusted caller. One with a token gets no more trust than a worker. */
-const untrustedName = ({ user, worker }: Caller) =>
+export const untrustedName = ({ user, worker }: Caller) =>
   user === undefined ? 'a client without a certificate' : worker?.name;
 
 function numberIn(text: string): SnapshotNumber {

@@ -43,8 +43,8 @@ export interface SnapshotData {
   take(volume: string, snapshot: string): Promise<void>;
   /** Whether this machine has a snapshot that a user took, or a copy of one. */
   hasSnapshot(snapshot: string): Promise<boolean>;
-  /** Sends a snapshot to another machine. */
-  send(snapshot: string, node: string): Promise<void>;
+  /** Sends a snapshot of the volume to another machine. */
+  send(snapshot: string, node: string, volume: string): Promise<void>;
   /** Moves it to the trash. */
   remove(snapshot: string, disposal: Disposal): Promise<void>;
 }
@@ -198,7 +198,7 @@ async function spread(
   const reached: string[] = [];
   for (const home of missing) {
     try {
-      await data.send(name, home);
+      await data.send(name, home, content.spec.source.volumeHandle ?? '');
       reached.push(home);
     } catch (error) {
       log.warn('a snapshot was not copied', { snapshot: name, to: home, error: errorText(error) });

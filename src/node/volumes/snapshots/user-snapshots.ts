@@ -1,6 +1,6 @@
 /** The data of the snapshots and clones that users ask for, on this machine. */
 import type { Readable } from 'node:stream';
-import type { Clock } from '../../../base/clock.js';
+import { withTimeout, type Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import { workerIdOf } from '../../../api/workers/nodes.js';
@@ -8,9 +8,9 @@ import type { Lister } from '../../../client/informer.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { PoolError } from '../pool/volume-pool.js';
 import type { PoolReplicaDisk } from '../replicated/replica-disk.js';
-import { newestOf } from '../replicated/snapshot-number.js';
+import { commonNumber, newestOf } from '../replicated/snapshot-number.js';
 import { CLONE } from '../replicated/snapshots.js';
-import { ONLY, Refused, type CopyTransport } from '../replicated/transfer.js';
+import { isNoRoom, isRefused, ONLY, Refused, type CopyTransport } from '../replicated/transfer.js';
 import type { Disposal, Trash } from '../trash/trash.js';
 import type { SnapshotData } from './snapshotter.js';
 
@@ -32,6 +32,8 @@ export interface VolumeSource {
   readonly volume?: string;
   readonly homes: readonly string[];
 }
+
+const ASK_MS = 10_000;
 
 export class UserSnapshots implements SnapshotData {
   constructor(
@@ -69,9 +71,21 @@ export class UserSnapshots implements SnapshotData {
     return (await this.deps.disk.list(snapshot)).length > 0;
   }
 
-  async send(snapshot: string, node: string): Promise<void> {
-    const content = await (await this.deps.disk.snapshots()).send(snapshot, ONLY);
-    await this.deps.transport.send(node, snapshot, ONLY, content);
+  /** Like a point, it travels as its difference from the volume's copy, if there is one. */
+  async send(snapshot: string, node: string, volume: string): Promise<void> {
+    const { clock, disk, log, transport } = this.deps;
+    const snapshots = await disk.snapshots();
+    const theirs = await withTimeout(clock, ASK_MS, (signal) => transport.list(node, volume, signal));
+    const number = commonNumber(await snapshots.list(volume), theirs);
+    try {
+      const difference =
+        number && (await snapshots.sendAgainst({ volume: snapshot, number: ONLY }, { volume, number }));
+      if (difference) return void (await transport.send(node, snapshot, ONLY, difference));
+    } catch (error) {
+      if (isNoRoom(error) || isRefused(error)) throw error;
+      log.info('incremental send failed, sending the whole snapshot', { snapshot, to: node, error: errorText(error) });
+    }
+    await transport.send(node, snapshot, ONLY, await snapshots.send(snapshot, ONLY));
   }
 
   /** Moves the newest snapshot of that name to the trash, and erases the earlier ones. */

@@ -75,6 +75,12 @@ export class Subvolumes {
     }
   }
 
+  /** Whether the snapshot was taken of this very subvolume, whatever that is called now. */
+  async isTakenOf(snapshot: string, subvolume: string): Promise<boolean> {
+    const uuid = (await this.show(subvolume)).get('UUID');
+    return uuid !== undefined && (await this.show(snapshot)).get('Parent UUID') === uuid;
+  }
+
   async isReceived(snapshot: string): Promise<boolean> {
     return (await this.show(snapshot)).get('Received UUID')?.length === UUID_LENGTH;
   }
@@ -115,7 +121,7 @@ export class Subvolumes {
    * Like {@link send}, but fails once the difference is far larger than the snapshot, which should then be sent whole.
    * In a difference, a hole that covers any earlier data travels as zeros, and takes that room at the receiver.
    */
-  sendDifference(path: string, parent: string, signal?: AbortSignal): Readable {
+  sendDifference(path: string, parent: string, signal?: AbortSignal, onExit?: () => void): Readable {
     let sent = 0;
     let most: number | undefined;
     const pass = async (chunk: Buffer) => {
@@ -126,7 +132,7 @@ export class Subvolumes {
     };
     const bounded = new Transform({ transform: (chunk: Buffer, _encoding, done) => callbackify(pass)(chunk, done) });
     // A failure propagates to the reader.
-    return pipeline(this.send(path, parent, signal), bounded, () => undefined);
+    return pipeline(this.send(path, parent, signal, onExit), bounded, () => undefined);
   }
 
   /** The room that a snapshot takes, shared or not. Undefined while btrfs warns that its counts are wrong. */

@@ -18,7 +18,7 @@ import { checkVolumeName, isVolumeName, PoolError } from '../pool/volume-pool.js
 import { eraseDirectory, eraseSubvolume, GOING } from './erase.js';
 import type { Area, Room, StoredEntry, TrashDisk, Weight } from './trash-disk.js';
 
-const DATA = '.trash-';
+export const DATA = '.trash-';
 const RECORD = '.record-';
 const NEW_RECORD = '.new-record';
 const waitingFor = (disk: string) => ({ timeoutMs: 120_000, disk });

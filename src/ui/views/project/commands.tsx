@@ -10,11 +10,14 @@ import { askCommand, runCommand } from '../../net/project-commands.js';
 import { State } from '../../parts/small.js';
 import { useAllowed } from '../../parts/use-allowed.js';
 
+const REWINDS = "Its services stop meanwhile. Today's data goes to the trash, and becomes a point to return to.";
 const ACTIONS = {
   restart: ['Restart', 'Its services get new containers with the settings that are deployed. Volumes are kept.'],
   stop: ['Stop', 'Its containers are removed, and it does not answer until you start it. Volumes are kept.'],
   start: ['Start', 'Its stopped services start in the order of their dependencies.'],
   rollback: ['Roll back', 'This is what would change:'],
+  rollbackData: ['Roll back with data', `${REWINDS} This is what would change:`],
+  rewind: ['Rewind', `${REWINDS} This is what would be discarded:`],
 } as const;
 type Action = keyof typeof ACTIONS;
 
@@ -30,7 +33,7 @@ export interface Commands {
   readonly run: Run | undefined;
   /** Counts the commands that have ended, so that what they change can be read again. */
   readonly ended: number;
-  readonly begin: (action: Action, project: string) => Promise<void>;
+  readonly begin: (action: Action, project: string, toMs?: number) => Promise<void>;
   readonly dismiss: () => void;
 }
 
@@ -41,9 +44,9 @@ export function useCommands(namespace: string): Commands {
   const { api, dialogue } = useApp();
   const [run, setRun] = useState<Run>();
   const [ended, setEnded] = useState(0);
-  async function begin(action: Action, project: string): Promise<void> {
+  async function begin(action: Action, project: string, toMs?: number): Promise<void> {
     const [label, effect] = ACTIONS[action];
-    const request = { namespace, project, command: action };
+    const request = { namespace, project, command: action, toMs };
     let output = '';
     const show = (state: Run['state'], more = '') => setRun({ action, state, output: (output += more) });
     try {
@@ -62,7 +65,7 @@ export function useCommands(namespace: string): Commands {
   return { run, ended, begin, dismiss: () => setRun(undefined) };
 }
 
-const isBusy = (run: Run | undefined) => run !== undefined && TONES[run.state] === 'busy';
+export const isBusy = (run: Run | undefined): boolean => run !== undefined && TONES[run.state] === 'busy';
 
 export function CommandButtons({
   of: { namespace, name, components },

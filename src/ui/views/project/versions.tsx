@@ -1,46 +1,114 @@
-/** The versions that `skein up` has recorded for a rollback. */
+/** The versions that `skein up` has recorded, and the points of the project's data, on one line of time. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { VersionSummary } from '../../../api/skein/project-commands.js';
+import type { PointSummary, ProjectMessage, VersionSummary } from '../../../api/skein/project-commands.js';
+import { CAUSE_TEXTS, pointText } from '../../../api/storage/points.js';
 import type { Application } from '../../../api/summaries/applications.js';
 import { useApp } from '../../app.js';
 import { askCommand } from '../../net/project-commands.js';
 import { Failure } from '../../parts/failure.js';
 import { Ago, Dim, Facts, LocalTime, State } from '../../parts/small.js';
 import type { Polled } from '../../parts/use-polled.js';
+import { isBusy, type Commands } from './commands.js';
+
+type History = Extract<ProjectMessage, { type: 'versions' }>;
+
+interface Props {
+  readonly of: Application;
+  readonly commands: Commands;
+}
 
 const shortened = (image: string) => image.replace(/(@sha256:\w{12})\w{52}$/, '$1');
 
-export function ProjectVersions({ of: { namespace, name } }: { readonly of: Application }): JSX.Element {
+const When = ({ at }: { readonly at: string }): JSX.Element => (
+  <>
+    <h2>
+      <LocalTime at={at} />
+    </h2>
+    <Dim>
+      <Ago at={at} />
+    </Dim>
+  </>
+);
+
+function Version({ version, of, commands }: Props & { readonly version: VersionSummary }): JSX.Element {
+  const { time, isDeployed, hasData, services } = version;
+  return (
+    <li class="card report">
+      <div class="bar">
+        <When at={time} />
+        {isDeployed ? <State tone="good">deployed</State> : undefined}
+        {hasData ? (
+          <button
+            type="button"
+            class="end"
+            disabled={isBusy(commands.run)}
+            onClick={() => void commands.begin('rollbackData', of.name)}
+          >
+            Roll back with data
+          </button>
+        ) : undefined}
+      </div>
+      <Facts of={services.map((one) => [one.name, one.images.map(shortened).join(', ')])} />
+    </li>
+  );
+}
+
+function Point({
+  point: { atMs, cause, volumes },
+  of,
+  commands,
+}: Props & { readonly point: PointSummary }): JSX.Element {
+  return (
+    <li class="card report">
+      <div class="bar">
+        <When at={pointText(atMs)} />
+        <span>
+          Point of {volumes.join(', ')}, {CAUSE_TEXTS[cause]}
+        </span>
+        <button
+          type="button"
+          class="end"
+          disabled={isBusy(commands.run)}
+          onClick={() => void commands.begin('rewind', of.name, atMs)}
+        >
+          Rewind the data
+        </button>
+      </div>
+    </li>
+  );
+}
+
+export function ProjectVersions(props: Props): JSX.Element {
+  const { namespace, name } = props.of;
   const { api } = useApp();
-  const [{ value: versions, failure }, setAnswer] = useState<Polled<readonly VersionSummary[]>>({});
+  const [{ value: history, failure }, setAnswer] = useState<Polled<History | undefined>>({});
   useEffect(() => {
     askCommand(api, { namespace, project: name, command: 'versions' }).then(
-      (messages) => setAnswer({ value: messages.flatMap((one) => (one.type === 'versions' ? one.versions : [])) }),
+      (messages) => setAnswer({ value: messages.find((one) => one.type === 'versions') }),
       (error: Error) => setAnswer({ failure: error }),
     );
   }, [namespace, name]);
   if (failure) return <Failure failure={failure} />;
-  if (!versions?.length) return <div class="empty">{versions ? 'No version is recorded yet.' : 'Loading …'}</div>;
+  const { versions = [], points = [], notes = [] } = history ?? {};
+  // The time of a version is rounded down, and its point comes before it.
+  const entries = [
+    ...versions.map((one, at) => [Date.parse(one.time) + 999, <Version key={at} version={one} {...props} />] as const),
+    ...points.map((one) => [one.atMs, <Point key={one.atMs} point={one} {...props} />] as const),
+  ].sort(([a], [b]) => b - a);
+  if (entries.length === 0) return <div class="empty">{history ? 'No version is recorded yet.' : 'Loading …'}</div>;
   return (
     <>
-      <ol aria-label="Versions">
-        {versions.map(({ time, isDeployed, services }, at) => (
-          <li key={at} class="card report">
-            <div class="bar">
-              <h2>
-                <LocalTime at={time} />
-              </h2>
-              <Dim>
-                <Ago at={time} />
-              </Dim>
-              {isDeployed ? <State tone="good">deployed</State> : undefined}
-            </div>
-            <Facts of={services.map((one) => [one.name, one.images.map(shortened).join(', ')])} />
-          </li>
-        ))}
-      </ol>
-      <p class="quiet">The last two successful deployments are kept. A rollback shows its changes before it begins.</p>
+      <ol aria-label="Versions">{entries.map(([, entry]) => entry)}</ol>
+      {notes.map((note) => (
+        <p key={note} class="notice">
+          {note}
+        </p>
+      ))}
+      <p class="quiet">
+        The last two successful deployments are kept, and the points of the last day. Each action shows what it changes
+        before it begins.
+      </p>
     </>
   );
 }

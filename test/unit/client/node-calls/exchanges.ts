@@ -29,6 +29,10 @@ const TERM = { 'skein-volume-term': '7' };
 const streams = (body: string) => ({ response: { status: 200, body }, result: { content: body } });
 const answers = (body: string) => ({ response: { status: 200, body }, result: JSON.parse(body) as unknown });
 const succeeds = (status: number) => ({ response: { status }, result: {} });
+const posts = <const P>(path: string, parameters: P) => ({
+  parameters,
+  request: { line: `POST /skein/v1/${path}`, body: JSON.stringify(parameters) },
+});
 const framed = (path: string, json: string, data = '') => ({
   line: `POST /skein/v1/${path}`,
   headers: { 'skein-parameters-length': String(Buffer.byteLength(json)) },
@@ -62,6 +66,33 @@ export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
     parameters: { volume: 'data', number: '3.17' },
     data: 'snapshot',
     request: { line: 'PUT /skein/v1/volumes/data/3.17', body: 'snapshot' },
+    ...succeeds(204),
+  },
+  'points.list': {
+    ...posts('points/list', { volumes: ['data'], withSizes: true }),
+    ...answers(
+      '{"points":[{"volume":"data","atMs":5,"cause":"update","version":"v1","bytes":9}],"refusals":[],"isShort":false}',
+    ),
+  },
+  'points.take': {
+    ...posts('points/take', { volumes: ['data'], atMs: 5, cause: 'update', version: '' }),
+    ...answers('["data"]'),
+  },
+  'points.rewind': {
+    ...posts('points/rewind', { targets: [{ volume: 'data', toMs: 5 }], atMs: 7, version: '' }),
+    ...answers('[]'),
+  },
+  'points.copy': { ...posts('points/copy', { volume: 'data', toMs: 5, as: 'then', bytes: 9 }), ...succeeds(204) },
+  'points.drop': { ...posts('points/drop', { volumes: ['data'] }), ...succeeds(204) },
+  'points.names': {
+    parameters: { volume: 'data' },
+    request: { line: 'GET /skein/v1/volume-points/data' },
+    ...answers('["clone-point-5-update--owner-3.16-data"]'),
+  },
+  'points.receive': {
+    parameters: { volume: 'data', point: 'clone-point-5-update--owner-3.16-data' },
+    data: 'difference',
+    request: { line: 'PUT /skein/v1/volume-points/data/clone-point-5-update--owner-3.16-data', body: 'difference' },
     ...succeeds(204),
   },
   'nfs.prepare': {

@@ -1,0 +1,142 @@
+/**
+ * Points: kept snapshots to which the data of a claim can be rewound (ADR 84). A point is named by its time. This is
+ * what nodes, peers and clients share of them. Pure.
+ */
+import type { DeepReadonly, KubeObject } from '../object.js';
+import { PROJECT_LABEL } from '../skein/compose-labels.js';
+import { trashSource } from './trash.js';
+
+/** On a claim or its StorageClass: `true`, `false`, or some of `updates=3,scheduled=9,keep=24h`. */
+export const POINTS = 'volumes.skein.dev/points';
+
+export const PROJECT_DATA_PATH = '/skein/v1/project-data';
+
+/** What a user may ask about the claims of one namespace, with the verb on claims that it needs. */
+export const DATA_ACTIONS = {
+  points: 'list',
+  take: 'patch',
+  rewind: 'delete',
+  copy: 'delete',
+  drop: 'delete',
+  trash: 'list',
+  restore: 'delete',
+} as const;
+export type DataAction = keyof typeof DATA_ACTIONS;
+
+/** The peer has the deadline. */
+export const dataRequest = (namespace: string, action: DataAction, body: object = {}) => ({
+  method: 'POST',
+  path: `${PROJECT_DATA_PATH}/${encodeURIComponent(namespace)}/${action}`,
+  contentType: 'application/json',
+  body: JSON.stringify(body),
+  timeoutMs: 0,
+});
+
+/** `rewind`: the data that a rewind has replaced. */
+export const POINT_CAUSES = ['scheduled', 'update', 'manual', 'rewind'] as const;
+export type PointCause = (typeof POINT_CAUSES)[number];
+
+export const CAUSE_TEXTS: Readonly<Record<PointCause, string>> = {
+  scheduled: 'scheduled',
+  update: 'before an update',
+  manual: 'taken by hand',
+  rewind: 'before a rewind',
+};
+
+export interface ListedPoint {
+  readonly atMs: number;
+  readonly cause: PointCause;
+  /** The {@link versionMark} of the project's version that ran then; empty if no recorded one did. */
+  readonly version: string;
+  /** The room that only this point holds. */
+  readonly bytes?: number | undefined;
+}
+
+export interface ClaimPoints {
+  readonly claim: string;
+  readonly uid: string;
+  readonly createdMs: number;
+  readonly project?: string | undefined;
+  /** The node that has the volume. Claims on one node have points of one instant, unless they are shared over NFS. */
+  readonly node?: string | undefined;
+  readonly isShared?: boolean;
+  /** Oldest first. */
+  readonly points: readonly ListedPoint[];
+  /** Why it gets no new points. */
+  readonly refusal?: string | undefined;
+  /** It can have points, but its node could not say which. */
+  readonly isUnknown?: boolean;
+  /** Its node is short of room, so the trash may erase replaced data early. */
+  readonly isShort?: boolean;
+}
+
+/** The answer to `points`. Times come from the clock of the cluster, and never from the client's. */
+export interface NamespacePoints {
+  readonly nowMs: number;
+  readonly claims: readonly ClaimPoints[];
+}
+
+export interface RewindTarget {
+  readonly claim: string;
+  readonly uid: string;
+  readonly toMs: number;
+}
+
+export const pointText = (atMs: number): string => new Date(atMs).toISOString();
+
+/** Identifies a recorded version of a project by its time. */
+export const versionMark = (time: string): string => ((Date.parse(time) || 0) / 1000).toString(36).slice(0, 12);
+
+export interface PointSettings {
+  /** How many points that were asked for are kept: by `up`, or by hand. */
+  readonly updates: number;
+  /** How many points are taken within {@link keepMs}. */
+  readonly scheduled: number;
+  readonly keepMs: number;
+}
+
+export const DEFAULT_POINTS: PointSettings = { updates: 3, scheduled: 9, keepMs: 86_400_000 };
+export const MAX_POINTS = { updates: 10, scheduled: 30 } as const;
+const UNIT_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const MAX_KEEP_MS = 90 * 86_400_000;
+
+export type PointChoice =
+  | { readonly type: 'on'; readonly settings: PointSettings }
+  | { readonly type: 'off' }
+  /** No point is taken, and none expires: a typing error must not erase any. */
+  | { readonly type: 'invalid'; readonly why: string };
+
+export function parsePoints(text: string): PointChoice {
+  if (text === 'false') return { type: 'off' };
+  const settings = { ...DEFAULT_POINTS };
+  for (const part of text === 'true' ? [] : text.split(',', 4)) {
+    const [, key, digits, unit = ''] = /^(updates|scheduled|keep)=(\d{1,6})([smhd]?)$/.exec(part.trim()) ?? [];
+    const value = Number(digits) * (UNIT_MS[unit] ?? 1);
+    if (key === 'keep' && unit !== '' && value > 0 && value <= MAX_KEEP_MS) settings.keepMs = value;
+    else if ((key === 'updates' || key === 'scheduled') && unit === '' && value <= MAX_POINTS[key])
+      settings[key] = value;
+    else {
+      const most = `updates=${MAX_POINTS.updates},scheduled=${MAX_POINTS.scheduled},keep=90d`;
+      return { type: 'invalid', why: `${POINTS} must be true, false, or settings of at most ${most}` };
+    }
+  }
+  return { type: 'on', settings };
+}
+
+type Annotated = Pick<DeepReadonly<KubeObject>, 'metadata'>;
+
+/** The claim decides, then its class. Otherwise only the claims of Compose projects have points. */
+export function pointsOf(claim: Annotated, storageClass: Annotated | undefined): PointChoice {
+  const text = claim.metadata.annotations?.[POINTS] ?? storageClass?.metadata.annotations?.[POINTS];
+  return parsePoints(text ?? String(claim.metadata.labels?.[PROJECT_LABEL] !== undefined));
+}
+
+/** The `dataSourceRef` of a claim that waits for a copy of a point. Every release lets such a claim wait. */
+export const pointSource = ({ uid, toMs }: RewindTarget) => trashSource(`point-${uid}-${toMs}`);
+
+/** The answer to `take` and `rewind`. */
+export interface DataOutcome {
+  /** The claims whose copies on other machines do not have the result yet. */
+  readonly uncopied: readonly string[];
+  readonly failures: readonly string[];
+}

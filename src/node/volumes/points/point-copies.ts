@@ -1,0 +1,105 @@
+/**
+ * Brings the points of a volume to the machines with its copies. A point travels as its difference from the newest
+ * snapshot that both have, and only once that snapshot descends from it.
+ */
+import type { Readable } from 'node:stream';
+import { capacityOf, nodesOfVolume } from '../../../api/storage/claims.js';
+import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
+import type { PersistentVolume } from '../../../api/types/core-v1.js';
+import { withTimeout, type Clock } from '../../../base/clock.js';
+import { KeyedMutex } from '../../../base/keyed-mutex.js';
+import { errorText, type Logger } from '../../../base/log.js';
+import { NodeCallError, type NodeCalls, type NodeHandlers } from '../../../client/node-calls/calls.js';
+import type { Lister } from '../../../client/informer.js';
+import { PoolError } from '../pool/volume-pool.js';
+import { commonNumber, type SnapshotNumber } from '../replicated/snapshot-number.js';
+import { CopyTransport, Refused, untrustedName } from '../replicated/transfer.js';
+import { isWithin, type LocalPoints } from './local-points.js';
+import { nameOf, parsePoint, type Point } from './point.js';
+import { roomForPoints } from './retention.js';
+
+export interface PointCopiesDeps {
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly calls: NodeCalls;
+  readonly points: LocalPoints;
+  readonly volumes: Lister<PersistentVolume>;
+  readonly snapshotsOf: (volume: string) => Promise<SnapshotNumber[]>;
+  /** Whether this machine has the volume itself, not a copy. */
+  readonly has: (volume: string) => Promise<boolean>;
+}
+
+const ASK_MS = 5_000;
+/** More than any settings keep. It bounds what a worker can send. */
+const MAX_POINTS_OF_VOLUME = 64;
+
+export class PointCopies {
+  private readonly turns = new KeyedMutex();
+  private readonly stopped = new AbortController();
+
+  constructor(
+    private readonly deps: PointCopiesDeps,
+    private readonly node: string,
+  ) {}
+
+  stop(): void {
+    this.stopped.abort(new Error('the agent stops'));
+  }
+
+  /** Resolves with whether each copy has the points now, or cannot have any. Never rejects. */
+  async spread(volume: string, only?: readonly Point[]): Promise<boolean> {
+    const object = this.deps.volumes.get('', volume);
+    const targets = object ? nodesOfVolume(object).filter((home) => home !== this.node) : [];
+    const sent = targets.map((target) =>
+      this.turns
+        .take(`${volume} ${target}`, () => this.sendTo(target, volume, only))
+        .catch((error: unknown) => {
+          this.deps.log.debug('failed to copy a point', { volume, to: target, error: errorText(error) });
+          return !only && error instanceof NodeCallError && error.code === 'ERR_UNSUPPORTED';
+        }),
+    );
+    return (await Promise.all(sent)).every(Boolean);
+  }
+
+  private async sendTo(target: string, volume: string, only: readonly Point[] | undefined): Promise<boolean> {
+    const { calls, clock, has, points, snapshotsOf } = this.deps;
+    const { signal } = this.stopped;
+    if (!(await has(volume))) return false;
+    const ask = <T>(work: (signal: AbortSignal) => Promise<T>) => withTimeout(clock, ASK_MS, work);
+    const there = await ask((asking) => calls.call(target, 'points.names', { volume }, { signal: asking }));
+    const missing = (only ?? (await points.of(volume))).filter((one) => !there.includes(nameOf(one)));
+    let isComplete = true;
+    for (const point of missing.toReversed()) {
+      const theirs = await ask((asking) => new CopyTransport(calls).list(target, volume, asking));
+      // The point may have gone with the data of a stale writer meanwhile.
+      const data = await points.locked([volume], async () => {
+        const base = commonNumber(await snapshotsOf(volume), theirs);
+        return base && isWithin(point, base) ? points.disk.send(point, base, signal) : undefined;
+      });
+      if (data) await calls.call(target, 'points.receive', { volume, point: nameOf(point) }, { data, signal });
+      else isComplete = false;
+    }
+    return isComplete;
+  }
+
+  handlers(onReceived: () => void): NodeHandlers {
+    return {
+      'points.names': async ({ volume }) => (await this.deps.points.of(volume)).map(nameOf),
+      'points.receive': ({ volume, point }, { caller, data }) =>
+        this.receive(volume, point, data, untrustedName(caller) === undefined).then(onReceived),
+    };
+  }
+
+  private async receive(volume: string, name: string, content: Readable, isTrusted: boolean): Promise<void> {
+    const { clock, has, points, volumes } = this.deps;
+    const [point, object] = [parsePoint(name), volumes.get('', volume)];
+    if (point?.volume !== volume) throw new Refused(`${name} is not a point of ${volume}`);
+    if (!object || isBeingReclaimed(object) || (await has(volume)))
+      throw new Refused(`node ${this.node} takes no points of ${volume}`);
+    const present = await points.of(volume);
+    if (present.length >= MAX_POINTS_OF_VOLUME || present.some(({ atMs }) => atMs === point.atMs))
+      throw new Refused(`node ${this.node} has enough points of ${volume}`);
+    if (roomForPoints(await points.disk.room()) < 0) throw new PoolError('ERR_POOL_FULL', 'no room for points');
+    await points.receive(point, content, isTrusted ? undefined : { clock, bytes: capacityOf(object).value });
+  }
+}

@@ -1,0 +1,183 @@
+/**
+ * Takes points, and gives volumes that no pod uses the data of one.
+ *
+ * To replication a rewind is one large write: it happens under the volume's Lease, and the next round sends the
+ * difference. The claim, its volume and its other points stay. Each step can be repeated.
+ */
+import { annotationOf, COPIES, isSharedOverNfs } from '../../../api/storage/claims.js';
+import { MAX_GROUP } from '../../../api/storage/lease-notes.js';
+import { pointText } from '../../../api/storage/points.js';
+import type { PersistentVolume } from '../../../api/types/core-v1.js';
+import type { Clock } from '../../../base/clock.js';
+import { groupBy } from '../../../base/group-by.js';
+import { KeyedMutex } from '../../../base/keyed-mutex.js';
+import type { Lister } from '../../../client/informer.js';
+import { orAfter } from '../replicated/patience.js';
+import type { Replicator } from '../replicated/replicator.js';
+import { Refused } from '../replicated/transfer.js';
+import type { WriteLeases } from '../replicated/write-leases.js';
+import type { Entry } from '../trash/purge-plan.js';
+import type { LocalPoints } from './local-points.js';
+import type { PointCopies } from './point-copies.js';
+import type { Source } from './point-disk.js';
+import { ownerOf, parseReplaced, type Point } from './point.js';
+
+export interface RewinderDeps {
+  readonly clock: Clock;
+  readonly points: LocalPoints;
+  readonly copies: Pick<PointCopies, 'spread'>;
+  readonly volumes: Lister<PersistentVolume>;
+  readonly leases: Pick<WriteLeases, 'acquire' | 'holding' | 'groupOf'>;
+  readonly replicator: Pick<Replicator, 'copyNow'>;
+  /** Whether this machine has the volume itself, not a copy. */
+  readonly has: (volume: string) => Promise<boolean>;
+  /** Whether a pod or a process may have the volume. */
+  readonly isUsed: (volume: PersistentVolume) => Promise<boolean>;
+  readonly trashed: () => Promise<readonly Entry[]>;
+  readonly leaveAlone?: ((volume: string) => Promise<void>) | undefined;
+}
+
+export type Occasion = Pick<Point, 'atMs' | 'cause' | 'version'>;
+export type Offer = Occasion & { readonly source: Source };
+
+/** A command waits this long for the copies. They follow later if they need longer. */
+const COPY_WAIT_MS = 10_000;
+/** A pod's mounts outlast its object for a moment. */
+const UNUSED_WAIT_MS = 15_000;
+const POLL_MS = 100;
+
+export class Rewinder {
+  private readonly turns = new KeyedMutex();
+  private readonly rewinding = new Set<readonly string[]>();
+
+  constructor(
+    private readonly deps: RewinderDeps,
+    private readonly node: string,
+  ) {}
+
+  /** The groups whose Leases a rewind needs. They count as a pod's volumes do, so they are not released. */
+  uses(): (readonly string[])[] {
+    return [...this.rewinding];
+  }
+
+  /** No pod may get the volume before this resolves. */
+  whenSettled(volume: string): Promise<void> {
+    return this.turns.take(volume, () => Promise.resolve());
+  }
+
+  /** What the volume's present claim can be rewound to, oldest first. Throws unless the volume is here. */
+  async offers(volume: string): Promise<Offer[]> {
+    const object = await this.need(volume);
+    const points = (await this.deps.points.of(volume)).filter(({ owner }) => owner === ownerOf(object));
+    const offers = new Map(points.map((point): [number, Offer] => [point.atMs, { ...point, source: point }]));
+    for (const { id, claim, volume: name } of await this.deps.trashed()) {
+      const { volume: of, atMs = 0 } = parseReplaced(name) ?? {};
+      if (of !== volume || offers.has(atMs) || claim?.uid !== object.spec?.claimRef?.uid) continue;
+      offers.set(atMs, { atMs, cause: 'rewind', version: '', source: { volume, entry: id } });
+    }
+    return [...offers.values()].sort((a, b) => a.atMs - b.atMs);
+  }
+
+  async sourceOf(volume: string, toMs: number): Promise<Source> {
+    const offer = (await this.offers(volume)).find(({ atMs }) => atMs === toMs);
+    if (!offer) throw new Refused(`node ${this.node} has no point ${pointText(toMs)} of ${volume}`);
+    return offer.source;
+  }
+
+  /** The writers of a volume that is shared over NFS cannot be frozen, so it has an instant of its own. */
+  async take(volumes: readonly string[], occasion: Occasion): Promise<void> {
+    const { points } = this.deps;
+    const wanted = [];
+    for (const volume of volumes) {
+      const [object, why] = [await this.need(volume), await points.disk.refusalOf(volume)];
+      if (why !== undefined) throw new Refused(`the volume ${volume} can have no point: ${why}`);
+      wanted.push({ ...occasion, volume, owner: ownerOf(object), alone: isSharedOverNfs(object) ? volume : '' });
+    }
+    for (const set of groupBy(wanted, ({ alone }) => alone).values())
+      for (let at = 0; at < set.length; at += MAX_GROUP) await points.take(set.slice(at, at + MAX_GROUP));
+  }
+
+  /** Sends the points of this time to the copies. Resolves with the volumes for which that takes too long. */
+  async secure(volumes: readonly string[], atMs: number): Promise<string[]> {
+    const { clock, copies, points, replicator } = this.deps;
+    const untilMs = clock.monotonicMs() + COPY_WAIT_MS;
+    const arrives = async (volume: string) => {
+      const wanted = (await points.of(volume)).filter((one) => one.atMs === atMs);
+      const state = replicator.copyNow(volume);
+      while (!(await copies.spread(volume, wanted))) {
+        if (clock.monotonicMs() > untilMs || state() !== 'pending') return copies.spread(volume, wanted);
+        await clock.sleep(2 * POLL_MS);
+      }
+      return true;
+    };
+    const arrived = await Promise.all(volumes.map((one) => orAfter(clock, arrives(one), false, COPY_WAIT_MS)));
+    return volumes.filter((_, at) => !arrived[at]);
+  }
+
+  /**
+   * Today's data becomes the point of `occasion`, and goes to the trash. Resolves with the volumes whose copies do not
+   * have the rewound data yet.
+   */
+  rewind(targets: readonly { volume: string; toMs: number }[], occasion: Omit<Occasion, 'cause'>): Promise<string[]> {
+    const { leases, points, leaveAlone } = this.deps;
+    const volumes = targets.map(({ volume }) => volume);
+    return this.turns.takeAll(volumes, async () => {
+      const replicated = [];
+      for (const { volume, toMs } of targets) {
+        await this.sourceOf(volume, toMs);
+        const object = await this.untilUnused(volume);
+        if (annotationOf(object, COPIES) !== undefined) replicated.push(volume);
+      }
+      const groups = replicated.map((volume) => leases.groupOf(volume).volumes);
+      for (const group of groups) this.rewinding.add(group);
+      try {
+        for (const volume of replicated) await leases.acquire(volume);
+        for (const volume of volumes) await leaveAlone?.(volume);
+        await this.take(volumes, { ...occasion, cause: 'rewind' });
+        await points.locked(volumes, async () => {
+          const sources = await Promise.all(targets.map(({ volume, toMs }) => this.sourceOf(volume, toMs)));
+          await points.disk.replace(sources, occasion.atMs, (volume) => this.checkHeld(volume, groups.flat()));
+        });
+        return await this.untilCopied(replicated, occasion.atMs);
+      } finally {
+        for (const group of groups) this.rewinding.delete(group);
+      }
+    });
+  }
+
+  private checkHeld(volume: string, replicated: readonly string[]): void {
+    if (replicated.includes(volume) && !this.deps.leases.holding().has(volume))
+      throw new Refused(`node ${this.node} has lost the Lease of ${volume}`);
+  }
+
+  private async untilCopied(volumes: readonly string[], atMs: number): Promise<string[]> {
+    const { clock, replicator } = this.deps;
+    const untilMs = clock.monotonicMs() + COPY_WAIT_MS;
+    const states = volumes.map((volume) => replicator.copyNow(volume));
+    while (states.some((state) => state() === 'pending') && clock.monotonicMs() < untilMs) await clock.sleep(POLL_MS);
+    for (const volume of volumes) this.checkHeld(volume, volumes);
+    const copied = volumes.filter((_, at) => states[at]?.() === 'copied');
+    await this.secure(copied, atMs);
+    const hasCopies = (volume: string) => annotationOf(this.objectOf(volume), COPIES)?.includes(',');
+    return volumes.filter((volume) => !copied.includes(volume) && hasCopies(volume));
+  }
+
+  private async untilUnused(volume: string): Promise<PersistentVolume> {
+    const { clock, isUsed } = this.deps;
+    const object = this.objectOf(volume);
+    for (const untilMs = clock.monotonicMs() + UNUSED_WAIT_MS; await isUsed(object); await clock.sleep(POLL_MS))
+      if (clock.monotonicMs() > untilMs) throw new Refused(`the claim ${object.spec?.claimRef?.name} is still in use`);
+    return object;
+  }
+
+  private async need(volume: string): Promise<PersistentVolume> {
+    if (!(await this.deps.has(volume))) throw new Refused(`node ${this.node} does not have the volume ${volume}`);
+    return this.objectOf(volume);
+  }
+
+  private objectOf(volume: string): PersistentVolume {
+    const object = this.deps.volumes.get('', volume);
+    if (!object) throw new Refused(`there is no PersistentVolume ${volume}`);
+    return object;
+  }
+}

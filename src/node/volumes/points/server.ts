@@ -1,0 +1,86 @@
+/** The `points` methods that a peer calls for a user. The peer has checked that the volumes are the user's. */
+import type { PersistentVolume } from '../../../api/types/core-v1.js';
+import type { EventRecorder } from '../../../client/event-recorder.js';
+import type { Lister } from '../../../client/informer.js';
+import type { NodeHandlers } from '../../../client/node-calls/calls.js';
+import { pointText, type PointCause } from '../../../api/storage/points.js';
+import type { MachinePool } from '../pool/machine-pool.js';
+import { PoolError } from '../pool/volume-pool.js';
+import { warnClaim } from '../replicated/claim-events.js';
+import { Refused } from '../replicated/transfer.js';
+import { isUnderPressure } from '../trash/purge-plan.js';
+import type { PointKeeper } from './keeper.js';
+import type { LocalPoints } from './local-points.js';
+import type { PoolPointDisk } from './pool-point-disk.js';
+import { MAX_POINTS_OF_NODE, roomForPoints } from './retention.js';
+import type { Rewinder } from './rewinder.js';
+
+export interface PointServerDeps {
+  readonly events: EventRecorder;
+  readonly pool: Pick<MachinePool, 'find' | 'hasBtrfs'>;
+  readonly volumes: Lister<PersistentVolume>;
+  readonly points: LocalPoints;
+  readonly disk: PoolPointDisk;
+  readonly rewinder: Rewinder;
+  readonly keeper: Pick<PointKeeper, 'notePoint'>;
+}
+
+const NO_ROOM = 'its node is short of room';
+
+function checkedTime(atMs: number): number {
+  if (Number.isSafeInteger(atMs) && atMs > 0 && atMs < 1e15) return atMs;
+  throw new Refused(`${atMs} is not the time of a point`);
+}
+
+export function pointHandlers({
+  events,
+  pool,
+  volumes,
+  points,
+  disk,
+  rewinder,
+  keeper,
+}: PointServerDeps): NodeHandlers {
+  const hasRoom = async () => roomForPoints(await disk.room()) >= 0 && (await disk.list()).length < MAX_POINTS_OF_NODE;
+  return {
+    async 'points.list'({ volumes: names, withSizes }) {
+      const [listed, refusals] = [[], []] as [
+        { volume: string; atMs: number; cause: string; version: string; bytes?: number }[],
+        { volume: string; why: string }[],
+      ];
+      for (const volume of names) {
+        for (const { atMs, cause, version, source } of await rewinder.offers(volume)) {
+          // error-exempt: a point that has expired meanwhile has no size.
+          const bytes = withSizes ? await disk.ownBytesOf(source).catch(() => undefined) : undefined;
+          listed.push({ volume, atMs, cause, version, ...(bytes !== undefined && { bytes }) });
+        }
+        const why = (await disk.refusalOf(volume)) ?? ((await hasRoom()) ? undefined : NO_ROOM);
+        if (why !== undefined) refusals.push({ volume, why });
+      }
+      return { points: listed, refusals, isShort: (await pool.hasBtrfs()) && isUnderPressure(await disk.room()) };
+    },
+    async 'points.take'({ volumes: names, atMs, cause, version }) {
+      if (!(await hasRoom())) throw new PoolError('ERR_POOL_FULL', NO_ROOM);
+      keeper.notePoint();
+      await rewinder.take(names, { atMs: checkedTime(atMs), cause: cause as PointCause, version });
+      return rewinder.secure(names, atMs);
+    },
+    async 'points.rewind'({ targets, atMs, version }) {
+      keeper.notePoint();
+      const uncopied = await rewinder.rewind(targets, { atMs: checkedTime(atMs), version });
+      for (const { volume, toMs } of targets) {
+        const text = `The data was rewound to ${pointText(toMs)}. The point ${pointText(atMs)} has what it replaced.`;
+        warnClaim(events, volumes.get('', volume), 'VolumeRewound', text);
+      }
+      return uncopied;
+    },
+    async 'points.copy'({ volume, toMs, as, bytes }) {
+      await points.locked([volume], async () => {
+        if (!(await pool.find(as))) await disk.copy(await rewinder.sourceOf(volume, toMs), as, bytes);
+      });
+    },
+    async 'points.drop'({ volumes: names }) {
+      for (const volume of names) await points.drop(volume);
+    },
+  };
+}
