@@ -21,7 +21,7 @@ const ALLOWED = {
   'src/node/volumes/replicated/replica-disk.ts': [2, 'data that a snapshot on this node or the trash also has'],
   'src/node/volumes/replicated/replicated-volumes.ts': [2, 'temporary snapshots, and older ones of data in the trash'],
   'src/node/volumes/replicated/archive-data.ts': [2, 'temporary snapshots'],
-  'src/node/volumes/points/pool-point-disk.ts': [2, 'temporary snapshots, and points, which are never the only data'],
+  'src/node/volumes/points/pool-point-disk.ts': [3, 'temporary snapshots, and points, which are never the only data'],
   'src/node/volumes/snapshots/held-instants.ts': [1, 'temporary snapshots'],
   'src/node/volumes/snapshots/user-snapshots.ts': [2, 'temporary snapshots, and older ones of data in the trash'],
   'src/node/volumes/replicated/snapshots.ts': [1, 'incomplete transfers, and snapshots that newer ones continue'],

@@ -14,6 +14,7 @@ import { kubernetes } from './kubernetes.js';
 import { nodes } from './nodes.js';
 import { overload } from './overload.js';
 import { pgbench } from './pgbench.js';
+import { points } from './points.js';
 import { policies } from './policies.js';
 import { proxy } from './proxy.js';
 import { rebuild } from './rebuild.js';
@@ -56,6 +57,7 @@ const BENCHES: readonly Bench[] = [
   rebuild,
   volumes,
   pgbench,
+  points,
   witness,
   sitesBench,
   badLinkBench,

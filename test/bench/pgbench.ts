@@ -27,7 +27,7 @@ const database = (name: string, storageClassName: string, claims: readonly strin
 });
 type Database = ReturnType<typeof database>;
 
-async function inPod(cluster: Cluster, pod: string, script: string): Promise<string> {
+export async function inPod(cluster: Cluster, pod: string, script: string): Promise<string> {
   const env = 'export PGHOST=/tmp PGUSER=postgres PATH=$(echo /usr/lib/postgresql/*/bin):$PATH';
   const args = ['exec', pod, '--', 'bash', '-ec', `${env}; ${script}`];
   const { code, stdout, stderr } = await cluster.kubectl(1, args, { timeoutMs: START_MS });

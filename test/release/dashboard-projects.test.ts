@@ -105,6 +105,29 @@ describe("a project's page", function () {
     await button('Close').click();
   });
 
+  it('shows points between the versions, and returns to one with or without its version', async () => {
+    await inWeb('echo before >/site/note');
+    await project.must('up');
+    await inWeb('echo after >/site/note');
+    await page.reload();
+    await tab('Versions');
+    const entries = page.getByRole('list', { name: 'Versions' }).getByRole('listitem');
+    await entries.nth(1).getByText('Point of site, before an update').waitFor();
+    assert.match(await entries.first().innerText(), /deployed/);
+    await button('Roll back with data').click();
+    await page.getByRole('dialog').getByText('this discards the writes of the last').waitFor();
+    await confirm('Roll back with data');
+    await output().getByText('done', { exact: true }).waitFor();
+    assert.equal(await inWeb('echo $TITLE; cat /site/note'), 'first\nbefore');
+    await button('Close').click();
+    await entries.filter({ hasText: 'before a rewind' }).getByRole('button').click();
+    await confirm('Rewind');
+    await output().getByText('done', { exact: true }).waitFor();
+    assert.equal(await inWeb('echo $TITLE; cat /site/note'), 'first\nafter');
+    await assertAccessible(page, 'the points of a project');
+    await button('Close').click();
+  });
+
   it('hides each variable until it is asked for', async () => {
     await tab('Variables');
     await button('Show TITLE').click();

@@ -8,6 +8,7 @@ import { isQuiet } from '../../src/node/volumes/replicated/lease-plan.js';
 import { postgres } from '../chaos/postgres.js';
 import type { Json } from '../e2e/harness/api.js';
 import { useCluster } from '../e2e/harness/cluster.js';
+import { must } from '../e2e/harness/command.js';
 import { MAIN } from '../e2e/harness/program.js';
 import { eachGoesOn } from '../e2e/harness/steps.js';
 import { waiter } from '../support/eventually.js';
@@ -37,6 +38,8 @@ function upgradeAndRollBack(claims: number): void {
   /** Clients go through a host whose agent runs. */
   let safe = 1;
   let [port, lastRow] = [0, 0];
+  /** How many rows were acknowledged until just after the rewind. */
+  let rewoundRows = 0;
 
   const get = async (path: string): Promise<Json> => (await cluster.api(safe)).get(path);
   const place = () => ({ address: cluster.agent(safe).address, port });
@@ -114,6 +117,30 @@ function upgradeAndRollBack(claims: number): void {
     await copied();
   });
 
+  it('is rewound while its copy is on the previous release', async () => {
+    const own = await writer();
+    const skein = (...words: string[]) => {
+      const { program, args, env } = cluster
+        .agent(own)
+        .skein(...words, '-n', 'default', '--kubeconfig', cluster.agent(own).kubeconfig);
+      return must(program, args, { env, timeoutMs: 300_000 });
+    };
+    const kubectl = (...args: string[]) => cluster.kubectlMust(own, args);
+    await kubectl('annotate', 'pvc', '--all', 'volumes.skein.dev/points=true');
+    await skein('volume', 'points', '--take');
+    const discarded = ++lastRow;
+    await until('a row is committed', () => postgres.commit(place(), discarded));
+    // The pod returns to the machine of the newer release.
+    const others = HOSTS.filter((host) => host !== own).map((host) => `h${host}`);
+    await kubectl('cordon', ...others);
+    await skein('rewind', '--to', '0s', '--yes');
+    await until('the database commits', commit);
+    rewoundRows = acknowledged.length;
+    await kubectl('uncordon', ...others);
+    assert.equal((await postgres.rows(place())).includes(discarded), false);
+    await copied();
+  });
+
   it('runs on when the others are upgraded, and its Lease becomes quiet', async () => {
     const own = await writer();
     await change(
@@ -127,9 +154,18 @@ function upgradeAndRollBack(claims: number): void {
     const own = await writer();
     await change([own, ...HOSTS.filter((host) => host !== own)], PREVIOUS);
     await copied();
+    for (const host of HOSTS) {
+      const pool = `${cluster.agent(host).dataDir}/volumes/btrfs`;
+      assert.doesNotMatch((await cluster.lab.exec(host, ['btrfs', 'subvolume', 'list', pool])).stdout, /clone-point/);
+    }
     safe = (own % HOSTS.length) + 1;
     await cluster.lab.cut(own);
     await until('the database commits elsewhere', async () => (await writer()) !== own && (await commit()));
+    const there = new Set(await postgres.rows(place()));
+    assert.deepEqual(
+      acknowledged.slice(0, rewoundRows).filter((row) => !there.has(row)),
+      [],
+    );
     await cluster.lab.heal(own);
   });
 }

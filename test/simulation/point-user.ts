@@ -1,4 +1,5 @@
 /** A user who takes points and rewinds beside the faults of a history, and the invariants of points. */
+import { lastHolderOf } from '../../src/api/storage/current-copies.js';
 import { newestOf, numberText } from '../../src/node/volumes/replicated/snapshot-number.js';
 import { includes, type Content } from '../simulator/sim-snapshot-disk.js';
 import { SIM_VOLUME, type VolumeMachine } from '../simulator/sim-volume-machine.js';
@@ -39,7 +40,9 @@ export class PointUser {
   private async rewind(machine: VolumeMachine): Promise<void> {
     const { world } = this;
     const { rewinder } = machine.agent!.pointParts!;
-    const offers = await rewinder.offers(SIM_VOLUME);
+    // A peer turns to a current copy when the writer is not ready.
+    const orCopy = !world.isReady(lastHolderOf(world.lease) ?? '') && world.currentCopies[0] === machine.name;
+    const offers = await rewinder.offers(SIM_VOLUME, orCopy);
     const toMs = offers[world.random.int(offers.length + 1)]?.atMs;
     if (toMs === undefined) return;
     const atMs = ++this.serial;
@@ -48,10 +51,11 @@ export class PointUser {
     world.isRewinding = world.random.int(5) > 0;
     world.clock.timer(world.random.int(12_000), () => (world.isRewinding = false));
     await rewinder.rewind(
-      world.volumeNames.map((volume) => ({ volume, toMs })),
+      world.volumeNames.map((volume) => ({ volume, toMs, orCopy })),
       { atMs, version: '' },
     );
     world.note('rewound', machine.label);
+    if (orCopy) world.note('rewound on a copy');
     if (this.takers.get(toMs) !== machine) world.note('rewound to a point of another writer');
   }
 

@@ -253,14 +253,14 @@ export class VolumeMachine {
       'kubelet.health': () => Promise.resolve(),
       'volumes.prove': (_, { caller }) => replication.liveness.readFor(caller.worker?.name),
     };
-    const pointParts = points && this.pointParts({ ...base, ...replication, points, volumes }, disk);
+    const pointParts = points && this.pointParts({ ...base, ...replication, points, nodes, volumes }, disk);
     const all = { ...handlers, ...proofs, ...pointParts?.copies.handlers(() => undefined) };
     this.agent = { ...replication, clock, integrity, handlers: all, pointParts };
     for (const service of [...replication.services, nodes, volumes]) void service.start();
   }
 
   private pointParts(
-    parts: Replication & Pick<PointCopiesDeps, 'clock' | 'log' | 'points' | 'volumes'>,
+    parts: Replication & Pick<PointCopiesDeps, 'clock' | 'log' | 'points' | 'nodes' | 'volumes'>,
     disk: ReplicaDisk,
   ): Agent['pointParts'] {
     const has = async (volume: string) => (await parts.informer.synced, hasItself(volume, parts.leases, disk));

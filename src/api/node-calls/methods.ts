@@ -132,12 +132,12 @@ export const NODE_METHODS = {
   },
 
   // `api/storage/points.ts` describes points. A peer calls the first five for a user.
-  /** Lists the points of volumes that the node has itself. A volume without any gets the reason, if there is one. */
+  /** Lists the points of volumes, and why some get none. For `copies`, and with `orCopy`, the writer is lost. */
   'points.list': {
     ...COPY,
     ...POINTS,
     route: 'POST /skein/v1/points/list',
-    parameters: { volumes: listOf(name), withSizes: flag },
+    parameters: { volumes: listOf(name), withSizes: flag, copies: optional(listOf(name)) },
     result: {
       json: record({ points: listOf(point), refusals: listOf(record({ volume: name, why: text })), isShort: flag }),
     },
@@ -155,7 +155,11 @@ export const NODE_METHODS = {
     ...COPY,
     ...POINTS,
     route: 'POST /skein/v1/points/rewind',
-    parameters: { targets: listOf(record({ volume: name, toMs: number })), atMs: number, version: pointVersion },
+    parameters: {
+      targets: listOf(record({ volume: name, toMs: number, orCopy: optional(flag) })),
+      atMs: number,
+      version: pointVersion,
+    },
     result: { json: listOf(name) },
   },
   /** Makes the volume `as` from a point. A claim waits for it on this node. */
@@ -163,7 +167,7 @@ export const NODE_METHODS = {
     ...COPY,
     ...POINTS,
     route: 'POST /skein/v1/points/copy',
-    parameters: { volume: name, toMs: number, as: name, bytes: number },
+    parameters: { volume: name, toMs: number, orCopy: optional(flag), as: name, bytes: number },
     result: { status: 204 },
   },
   'points.drop': {

@@ -64,6 +64,8 @@ export interface ClaimPoints {
   readonly points: readonly ListedPoint[];
   /** Why it gets no new points. */
   readonly refusal?: string | undefined;
+  /** The writer is lost, and the points are those of a copy. */
+  readonly isCopy?: boolean;
   /** It can have points, but its node could not say which. */
   readonly isUnknown?: boolean;
   /** Its node is short of room, so the trash may erase replaced data early. */

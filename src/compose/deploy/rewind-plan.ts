@@ -65,9 +65,9 @@ export function choosePoints(claims: readonly ClaimPoints[], moment: Moment, isN
   if (instant === undefined) return { targets: [], refusals: [absenceText(claims, moment), ...lacks], warnings: [] };
   const targets: RewindTarget[] = [];
   const warnings: string[] = [];
-  for (const { claim, uid, createdMs, points, refusal } of claims) {
+  for (const { claim, uid, createdMs, points, refusal, isCopy } of claims) {
     const point = points.findLast(({ atMs }) => (moment.type === 'time' ? atMs <= instant : atMs === instant));
-    const why = createdMs > instant ? 'it did not exist then' : points.length === 0 ? refusal : undefined;
+    const why = createdMs > instant ? 'it did not exist then' : points.length === 0 && !isCopy ? refusal : undefined;
     if (point) targets.push({ claim, uid, toMs: point.atMs });
     else if (moment.type === 'undo') continue;
     else if (why !== undefined && !isNamed) warnings.push(`the volume ${claim} stays as it is: ${why}`);

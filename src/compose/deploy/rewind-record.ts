@@ -19,6 +19,7 @@ const recordSchema = z.object({
   others: z.array(z.object({ resource: z.string(), name: z.string(), uid: z.string(), start: z.looseObject({}) })),
   /** The version that `rollback --data` returns to. */
   version: z.object({ time: z.string(), isLast: z.boolean() }).optional(),
+  isUndo: z.boolean().optional(),
   /** The volumes have the data of the points, and workloads may have written to them since. */
   isRewound: z.boolean(),
 });
@@ -51,9 +52,10 @@ export async function forgetRewind(client: ProjectClient): Promise<void> {
   if (found) await client.discard(found);
 }
 
-export function unfinishedText({ version }: RewindRecord): string {
+export function unfinishedText({ version, isUndo }: RewindRecord): string {
   const command = version ? 'skein rollback --data' : 'skein rewind';
-  return `a rewind of this project was interrupted; finish it with ${command}, or take it back with skein rewind --undo`;
+  const advice = isUndo ? 'skein rewind --undo' : `${command}, or take it back with skein rewind --undo`;
+  return `a rewind of this project was interrupted; finish it with ${advice}`;
 }
 
 /** Some volumes may have been rewound and others not, so nothing may start on them. */

@@ -159,12 +159,12 @@ async function takenBack({ client, report }: Session, begun: RewindRecord): Prom
   report.progress('Taking back the rewind that was interrupted.\n');
   for (const line of discardLines(targets, claims, nowMs)) report.progress(`${printable(line)}\n`);
   const { services, others } = begun;
-  return { atMs: nowMs, mark: '', targets, services, others, isRewound: targets.length === 0 };
+  return { atMs: nowMs, mark: '', targets, services, others, isUndo: true, isRewound: targets.length === 0 };
 }
 
 /** Reports the rewind that the command goes on with. */
 export function resumed({ report }: Session, begun: RewindRecord): RewindRecord {
-  report.progress('Finishing the rewind that was interrupted.\n');
+  report.progress('Finishing the rewind that was interrupted, to the points that it had chosen.\n');
   for (const { claim, toMs } of begun.isRewound ? [] : begun.targets)
     report.progress(`rewind volume ${printable(claim)} to ${pointText(toMs)}\n`);
   return begun;
@@ -172,11 +172,12 @@ export function resumed({ report }: Session, begun: RewindRecord): RewindRecord 
 
 async function choose(session: Session, { to, ...scope }: RewindRequest): Promise<RewindRecord> {
   const begun = await readRewind(session.client);
-  if (begun && to === 'undo') return takenBack(session, begun);
+  if (begun && !begun.isUndo && to === 'undo') return takenBack(session, begun);
   if (begun?.version) refuse([unfinishedText(begun)]);
   if (begun) return resumed(session, begun);
   if (to === undefined) throw new DeployError('name the time with --to, such as --to 20m; see skein volume points');
-  return planRewind(session, await observe(session.client), scope, (nowMs) => momentOf(to, nowMs));
+  const planned = await planRewind(session, await observe(session.client), scope, (nowMs) => momentOf(to, nowMs));
+  return { ...planned, isUndo: to === 'undo' };
 }
 
 async function carryOut(session: Session, request: RewindRequest): Promise<void> {

@@ -54,7 +54,11 @@ function named(all: readonly Located[], name: string, uid?: string): Placed {
 
 async function listOn(scope: Scope, node: string, group: readonly Placed[], withSizes: boolean) {
   if (!group[0]?.place.isReady) throw new Error(`node ${node} is not ready`);
-  const parameters = { volumes: volumesOf(group), withSizes };
+  const parameters = {
+    volumes: volumesOf(group),
+    withSizes,
+    copies: volumesOf(group.filter(({ place }) => place.isCopy)),
+  };
   return withTimeout(scope.clock, LIST_MS, (signal) => scope.calls.call(node, 'points.list', parameters, { signal }));
 }
 
@@ -76,7 +80,7 @@ async function listPoints(scope: Scope, withSizes: boolean): Promise<NamespacePo
     };
     const answer = place && answers.get(place.node);
     if (!answer) return { ...known, refusal };
-    const at = { ...known, node: place.node, isShared: place.isShared };
+    const at = { ...known, node: place.node, isShared: place.isShared, isCopy: place.isCopy };
     if (answer.status === 'rejected') {
       const isOld = answer.reason instanceof NodeCallError && answer.reason.code === 'ERR_UNSUPPORTED';
       return { ...at, refusal: errorText(answer.reason), isUnknown: !isOld };
@@ -141,7 +145,7 @@ async function rewind(scope: Scope, body: Buffer) {
   return onEachNode(wanted, (node) => {
     const own = wanted
       .filter(({ place }) => place.node === node)
-      .map(({ place, toMs }) => ({ volume: place.volume, toMs }));
+      .map(({ place, toMs }) => ({ volume: place.volume, toMs, orCopy: place.isCopy }));
     return scope.calls.call(node, 'points.rewind', { targets: own, atMs, version: mark });
   });
 }
@@ -164,6 +168,7 @@ async function copy(scope: Scope, from: RewindTarget, namespace: string, name: s
   await scope.calls.call(place.node, 'points.copy', {
     volume: place.volume,
     toMs: from.toMs,
+    orCopy: place.isCopy,
     as,
     bytes: requestOf(claim).value,
   });

@@ -38,8 +38,9 @@ export interface Scope extends ProjectDataDeps {
 
 export interface Place {
   readonly volume: string;
-  /** The node that writes to the volume, or did last. */
+  /** The node that writes to the volume, or did last. If that is not ready, one with a current copy. */
   readonly node: string;
+  readonly isCopy: boolean;
   readonly isReady: boolean;
   readonly homes: readonly string[];
   readonly isShared: boolean;
@@ -75,6 +76,7 @@ export async function locate({ client, namespace }: Scope): Promise<Located[]> {
     client.list(LEASES, { namespace: 'kube-system' }),
   ]);
   const leaseByName = new Map(leases.items.map((lease) => [lease.metadata.name, lease]));
+  const isUp = (name: string) => isReady(nodes.items.find(({ metadata }) => metadata.name === name));
   const located: Located[] = [];
   for (const claim of claims.filter(({ metadata }) => !metadata.deletionTimestamp)) {
     const named = claim.spec?.volumeName ? await find(client, PERSISTENTVOLUMES, '', claim.spec.volumeName) : undefined;
@@ -86,18 +88,21 @@ export async function locate({ client, namespace }: Scope): Promise<Located[]> {
       located.push({ claim, refusal: lack });
       continue;
     }
-    const node = copyStateOf(object, ownerLeaseOf(volume, leaseByName), () => true)?.writer ?? '';
+    const { writer = '', current = [] } = copyStateOf(object, ownerLeaseOf(volume, leaseByName), isUp) ?? {};
+    const node = isUp(writer) ? writer : (current[0] ?? writer);
     const storageClass = classes.items.find(({ metadata }) => metadata.name === classOfVolume(object));
     const choice = pointsOf(claim, storageClass);
     const off = choice.type === 'off' ? `its points are off; see the annotation ${POINTS}` : undefined;
     const place = {
       volume,
       node,
-      isReady: isReady(nodes.items.find(({ metadata }) => metadata.name === node)),
+      isCopy: node !== writer,
+      isReady: isUp(node),
       homes: nodesOfVolume(object),
       isShared: isSharedOverNfs(object),
     };
-    located.push({ claim, place, refusal: choice.type === 'invalid' ? choice.why : off });
+    const lost = place.isCopy ? `node ${writer} is not ready` : undefined;
+    located.push({ claim, place, refusal: choice.type === 'invalid' ? choice.why : (off ?? lost) });
   }
   return located;
 }

@@ -134,6 +134,21 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.deepEqual([offered.includes(kept), offered.includes(stale)], [true, false]);
   });
 
+  it('are rewound to on the copy when the writer is lost and no pod asks for the volume', async () => {
+    await begin();
+    const toMs = await take(a);
+    await a.write('second');
+    await a.endPod();
+    await released();
+    await a.powerOff();
+    await assert.rejects(rewind(b, toMs), /does not have the volume/);
+    await finish(
+      b,
+      b.points.rewinder.rewind([{ volume: 'data', toMs, orCopy: true }], { atMs: toMs + 1, version: '' }),
+    );
+    assert.deepEqual([await b.read(), await b.trashed()], ['first', ['Rewound: second']]);
+  });
+
   it('are not rewound under a pod, nor offered to a later claim of the volume', async () => {
     await begin();
     const point = await take(a);

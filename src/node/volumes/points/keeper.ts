@@ -45,8 +45,8 @@ const TICK_MS = 1_000;
 const BUSY_MS = 200;
 const TEND_MS = 5_000;
 const RETRY_MS = 60_000;
-/** Copies are asked this often whether they still have the points. */
-const RECHECK_MS = 10 * 60_000;
+/** When the copies are next asked whether they have the points. */
+const NEXT_SPREAD_MS = { early: TEND_MS, failed: RETRY_MS, done: 10 * 60_000 };
 /** Erased points give their room back within about this time. */
 const FREEING_MS = 5_000;
 const NOTICEABLE_BYTES = 2 ** 20;
@@ -161,7 +161,7 @@ export class PointKeeper implements Service {
   }
 
   private async tendVolume(volume: string, own: readonly Point[]): Promise<void> {
-    const { clock, copies, has, points, volumes } = this.deps;
+    const { clock, copies, points, volumes } = this.deps;
     const object = volumes.get('', volume);
     const choice = object && this.choiceOf(object);
     if (choice?.type === 'invalid') return;
@@ -177,17 +177,12 @@ export class PointKeeper implements Service {
       return points.locked([volume], async () => {
         for (const point of expired) await points.disk.erase(point);
       });
-    if (!object || !(await has(volume))) return void this.spread.delete(volume);
-    const state = [...own.map(({ atMs }) => atMs), ...nodesOfVolume(object)].join();
+    const state = [...own.map(({ atMs }) => atMs), ...(object ? nodesOfVolume(object) : [])].join();
     const last = this.spread.get(volume);
     if (last?.state === state && clock.monotonicMs() < last.nextMs) return;
     const attempt = { state, nextMs: Infinity };
     this.spread.set(volume, attempt);
-    // A new point waits for the next round, so the first attempt is soon followed by another.
-    const retryMs = last?.state === state ? RETRY_MS : TEND_MS;
-    void copies
-      .spread(volume)
-      .then((isDone) => (attempt.nextMs = clock.monotonicMs() + (isDone ? RECHECK_MS : retryMs)));
+    void copies.spread(volume).then((outcome) => (attempt.nextMs = clock.monotonicMs() + NEXT_SPREAD_MS[outcome]));
   }
 
   /** An idle volume gets no point, but only if it was still idle at the instant of the others. */

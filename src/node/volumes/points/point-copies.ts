@@ -3,13 +3,14 @@
  * snapshot that both have, and only once that snapshot descends from it.
  */
 import type { Readable } from 'node:stream';
+import { isReady } from '../../../api/readiness.js';
 import { capacityOf, nodesOfVolume } from '../../../api/storage/claims.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
-import type { PersistentVolume } from '../../../api/types/core-v1.js';
+import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import { withTimeout, type Clock } from '../../../base/clock.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import { NodeCallError, type NodeCalls, type NodeHandlers } from '../../../client/node-calls/calls.js';
+import type { NodeCalls, NodeHandlers } from '../../../client/node-calls/calls.js';
 import type { Lister } from '../../../client/informer.js';
 import { PoolError } from '../pool/volume-pool.js';
 import { commonNumber, type SnapshotNumber } from '../replicated/snapshot-number.js';
@@ -23,11 +24,15 @@ export interface PointCopiesDeps {
   readonly log: Logger;
   readonly calls: NodeCalls;
   readonly points: LocalPoints;
+  readonly nodes: Lister<Node>;
   readonly volumes: Lister<PersistentVolume>;
   readonly snapshotsOf: (volume: string) => Promise<SnapshotNumber[]>;
   /** Whether this machine has the volume itself, not a copy. */
   readonly has: (volume: string) => Promise<boolean>;
 }
+
+/** `early`: a copy has yet to get a snapshot that descends from a point. */
+export type Spread = 'done' | 'early' | 'failed';
 
 const ASK_MS = 5_000;
 /** More than any settings keep. It bounds what a worker can send. */
@@ -46,25 +51,28 @@ export class PointCopies {
     this.stopped.abort(new Error('the agent stops'));
   }
 
-  /** Resolves with whether each copy has the points now, or cannot have any. Never rejects. */
-  async spread(volume: string, only?: readonly Point[]): Promise<boolean> {
-    const object = this.deps.volumes.get('', volume);
+  /** Resolves with the worst outcome among the copies. Never rejects. */
+  async spread(volume: string, only?: readonly Point[]): Promise<Spread> {
+    const { log, nodes, volumes } = this.deps;
+    const object = volumes.get('', volume);
     const targets = object ? nodesOfVolume(object).filter((home) => home !== this.node) : [];
-    const sent = targets.map((target) =>
-      this.turns
-        .take(`${volume} ${target}`, () => this.sendTo(target, volume, only))
-        .catch((error: unknown) => {
-          this.deps.log.debug('failed to copy a point', { volume, to: target, error: errorText(error) });
-          return !only && error instanceof NodeCallError && error.code === 'ERR_UNSUPPORTED';
-        }),
-    );
-    return (await Promise.all(sent)).every(Boolean);
+    const sent = targets.map(async (target): Promise<Spread> => {
+      if (!isReady(nodes.get('', target))) return 'failed';
+      try {
+        return await this.turns.take(`${volume} ${target}`, () => this.sendTo(target, volume, only));
+      } catch (error) {
+        log.debug('failed to copy a point', { volume, to: target, error: errorText(error) });
+        return 'failed';
+      }
+    });
+    const outcomes = await Promise.all(sent);
+    return (['early', 'failed'] as const).find((one) => outcomes.includes(one)) ?? 'done';
   }
 
-  private async sendTo(target: string, volume: string, only: readonly Point[] | undefined): Promise<boolean> {
+  private async sendTo(target: string, volume: string, only: readonly Point[] | undefined): Promise<Spread> {
     const { calls, clock, has, points, snapshotsOf } = this.deps;
     const { signal } = this.stopped;
-    if (!(await has(volume))) return false;
+    if (!(await has(volume))) return 'failed';
     const ask = <T>(work: (signal: AbortSignal) => Promise<T>) => withTimeout(clock, ASK_MS, work);
     const there = await ask((asking) => calls.call(target, 'points.names', { volume }, { signal: asking }));
     const missing = (only ?? (await points.of(volume))).filter((one) => !there.includes(nameOf(one)));
@@ -79,7 +87,7 @@ export class PointCopies {
       if (data) await calls.call(target, 'points.receive', { volume, point: nameOf(point) }, { data, signal });
       else isComplete = false;
     }
-    return isComplete;
+    return isComplete ? 'done' : 'early';
   }
 
   handlers(onReceived: () => void): NodeHandlers {

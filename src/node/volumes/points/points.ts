@@ -12,7 +12,9 @@ import { Rewinder } from './rewinder.js';
 import { pointHandlers } from './server.js';
 
 export interface PointsDeps
-  extends Pick<PointKeeperDeps, 'clock' | 'log' | 'events' | 'volumes' | 'claims'>, Pick<PointCopiesDeps, 'calls'> {
+  extends
+    Pick<PointKeeperDeps, 'clock' | 'log' | 'events' | 'volumes' | 'claims'>,
+    Pick<PointCopiesDeps, 'calls' | 'nodes'> {
   readonly pool: MachinePool;
   readonly trash: Pick<Trash, 'list'>;
 }
@@ -26,13 +28,14 @@ export function createPoints(
 ) {
   const { pool, trash } = deps;
   const { points, pointDisk: disk, classes, leases, replicator, users } = replicated;
-  const parts = { ...deps, points, disk, has: (volume: string) => replicated.has(volume) };
+  const has = (volume: string) => replicated.has(volume);
+  const parts = { ...deps, points, disk, has, snapshotsOf: (volume: string) => replicated.list(volume) };
   async function isUsed(object: PersistentVolume): Promise<boolean> {
     const volume = object.spec?.csi?.volumeHandle ?? '';
     if (users.of(object).length > 0 || (await volumesInUse(dataDir)).has(volume)) return true;
     return (await mountedVolumes(pool.mount)).includes(volume);
   }
-  const copies = new PointCopies({ ...parts, snapshotsOf: (volume) => replicated.list(volume) }, node);
+  const copies = new PointCopies(parts, node);
   const leaveAlone = (volume: string) => space.leaveAlone(volume);
   const trashed = () => trash.list();
   const rewinder = new Rewinder({ ...parts, copies, leases, replicator, isUsed, leaveAlone, trashed }, node);

@@ -118,7 +118,16 @@ export class PoolPointDisk implements PointDisk {
   /** The kernel refuses to delete a snapshot that is being sent, so it loses its name first. */
   async erase(point: Point): Promise<void> {
     const snapshots = await this.deps.snapshots();
-    await this.turns.take('erase', () => snapshots.rename(nameOf(point), GOING + safeSuffix(this.deps.random, 16)));
+    const going = GOING + safeSuffix(this.deps.random, 16);
+    await this.turns.take('erase', async () => {
+      try {
+        await snapshots.rename(nameOf(point), going);
+      } catch (error) {
+        // A full pool may refuse a new name, and still delete.
+        if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
+        await snapshots.forget(nameOf(point));
+      }
+    });
     await this.finishErasing();
   }
 

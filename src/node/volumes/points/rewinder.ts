@@ -12,12 +12,14 @@ import type { Clock } from '../../../base/clock.js';
 import { groupBy } from '../../../base/group-by.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import type { Lister } from '../../../client/informer.js';
+import { VolumeBusyError } from '../mounts/payloads.js';
 import { orAfter } from '../replicated/patience.js';
 import type { Replicator } from '../replicated/replicator.js';
+import { newestOf, type SnapshotNumber } from '../replicated/snapshot-number.js';
 import { Refused } from '../replicated/transfer.js';
 import type { WriteLeases } from '../replicated/write-leases.js';
 import type { Entry } from '../trash/purge-plan.js';
-import type { LocalPoints } from './local-points.js';
+import { isWithin, type LocalPoints } from './local-points.js';
 import type { PointCopies } from './point-copies.js';
 import type { Source } from './point-disk.js';
 import { ownerOf, parseReplaced, type Point } from './point.js';
@@ -31,6 +33,7 @@ export interface RewinderDeps {
   readonly replicator: Pick<Replicator, 'copyNow'>;
   /** Whether this machine has the volume itself, not a copy. */
   readonly has: (volume: string) => Promise<boolean>;
+  readonly snapshotsOf: (volume: string) => Promise<SnapshotNumber[]>;
   /** Whether a pod or a process may have the volume. */
   readonly isUsed: (volume: PersistentVolume) => Promise<boolean>;
   readonly trashed: () => Promise<readonly Entry[]>;
@@ -38,10 +41,17 @@ export interface RewinderDeps {
 }
 
 export type Occasion = Pick<Point, 'atMs' | 'cause' | 'version'>;
+export interface Target {
+  readonly volume: string;
+  readonly toMs: number;
+  readonly orCopy?: boolean | undefined;
+}
 export type Offer = Occasion & { readonly source: Source };
 
 /** A command waits this long for the copies. They follow later if they need longer. */
-const COPY_WAIT_MS = 10_000;
+const COPY_WAIT_MS = 5_000;
+/** Long enough for the Lease of a lost machine to run out. */
+const ACQUIRE_MS = 45_000;
 /** A pod's mounts outlast its object for a moment. */
 const UNUSED_WAIT_MS = 15_000;
 const POLL_MS = 100;
@@ -65,10 +75,16 @@ export class Rewinder {
     return this.turns.take(volume, () => Promise.resolve());
   }
 
-  /** What the volume's present claim can be rewound to, oldest first. Throws unless the volume is here. */
-  async offers(volume: string): Promise<Offer[]> {
-    const object = await this.need(volume);
-    const points = (await this.deps.points.of(volume)).filter(({ owner }) => owner === ownerOf(object));
+  /**
+   * What the volume's present claim can be rewound to, oldest first. Throws unless the volume is here. With `orCopy`,
+   * a copy will do, and offers what it would have after a failover.
+   */
+  async offers(volume: string, orCopy = false): Promise<Offer[]> {
+    const copy = orCopy && !(await this.deps.has(volume)) ? newestOf(await this.deps.snapshotsOf(volume)) : undefined;
+    const object = copy ? this.objectOf(volume) : await this.need(volume);
+    const points = (await this.deps.points.of(volume)).filter(
+      (point) => point.owner === ownerOf(object) && (!copy || isWithin(point, copy)),
+    );
     const offers = new Map(points.map((point): [number, Offer] => [point.atMs, { ...point, source: point }]));
     for (const { id, claim, volume: name } of await this.deps.trashed()) {
       const { volume: of, atMs = 0 } = parseReplaced(name) ?? {};
@@ -78,8 +94,8 @@ export class Rewinder {
     return [...offers.values()].sort((a, b) => a.atMs - b.atMs);
   }
 
-  async sourceOf(volume: string, toMs: number): Promise<Source> {
-    const offer = (await this.offers(volume)).find(({ atMs }) => atMs === toMs);
+  async sourceOf(volume: string, toMs: number, orCopy = false): Promise<Source> {
+    const offer = (await this.offers(volume, orCopy)).find(({ atMs }) => atMs === toMs);
     if (!offer) throw new Refused(`node ${this.node} has no point ${pointText(toMs)} of ${volume}`);
     return offer.source;
   }
@@ -104,11 +120,11 @@ export class Rewinder {
     const arrives = async (volume: string) => {
       const wanted = (await points.of(volume)).filter((one) => one.atMs === atMs);
       const state = replicator.copyNow(volume);
-      while (!(await copies.spread(volume, wanted))) {
-        if (clock.monotonicMs() > untilMs || state() !== 'pending') return copies.spread(volume, wanted);
-        await clock.sleep(2 * POLL_MS);
+      for (; ; await clock.sleep(2 * POLL_MS)) {
+        const isLast = clock.monotonicMs() > untilMs || state() !== 'pending';
+        const outcome = await copies.spread(volume, wanted);
+        if (outcome !== 'early' || isLast) return outcome === 'done';
       }
-      return true;
     };
     const arrived = await Promise.all(volumes.map((one) => orAfter(clock, arrives(one), false, COPY_WAIT_MS)));
     return volumes.filter((_, at) => !arrived[at]);
@@ -116,22 +132,22 @@ export class Rewinder {
 
   /**
    * Today's data becomes the point of `occasion`, and goes to the trash. Resolves with the volumes whose copies do not
-   * have the rewound data yet.
+   * have the rewound data yet. With `orCopy`, this machine takes a volume over from its lost writer, as for a pod.
    */
-  rewind(targets: readonly { volume: string; toMs: number }[], occasion: Omit<Occasion, 'cause'>): Promise<string[]> {
+  rewind(targets: readonly Target[], occasion: Omit<Occasion, 'cause'>): Promise<string[]> {
     const { leases, points, leaveAlone } = this.deps;
     const volumes = targets.map(({ volume }) => volume);
     return this.turns.takeAll(volumes, async () => {
       const replicated = [];
-      for (const { volume, toMs } of targets) {
-        await this.sourceOf(volume, toMs);
+      for (const { volume, toMs, orCopy } of targets) {
+        await this.sourceOf(volume, toMs, orCopy);
         const object = await this.untilUnused(volume);
         if (annotationOf(object, COPIES) !== undefined) replicated.push(volume);
       }
       const groups = replicated.map((volume) => leases.groupOf(volume).volumes);
       for (const group of groups) this.rewinding.add(group);
       try {
-        for (const volume of replicated) await leases.acquire(volume);
+        for (const volume of replicated) await this.acquire(volume);
         for (const volume of volumes) await leaveAlone?.(volume);
         await this.take(volumes, { ...occasion, cause: 'rewind' });
         await points.locked(volumes, async () => {
@@ -143,6 +159,17 @@ export class Rewinder {
         for (const group of groups) this.rewinding.delete(group);
       }
     });
+  }
+
+  private async acquire(volume: string): Promise<void> {
+    const { clock, leases } = this.deps;
+    for (const untilMs = clock.monotonicMs() + ACQUIRE_MS; ;) {
+      try {
+        return await leases.acquire(volume);
+      } catch (error) {
+        if (!(error instanceof VolumeBusyError) || clock.monotonicMs() > untilMs) throw error;
+      }
+    }
   }
 
   private checkHeld(volume: string, replicated: readonly string[]): void {

@@ -43,19 +43,19 @@ export function pointHandlers({
 }: PointServerDeps): NodeHandlers {
   const hasRoom = async () => roomForPoints(await disk.room()) >= 0 && (await disk.list()).length < MAX_POINTS_OF_NODE;
   return {
-    async 'points.list'({ volumes: names, withSizes }) {
+    async 'points.list'({ volumes: names, withSizes, copies = [] }) {
       const [listed, refusals] = [[], []] as [
         { volume: string; atMs: number; cause: string; version: string; bytes?: number }[],
         { volume: string; why: string }[],
       ];
       for (const volume of names) {
-        for (const { atMs, cause, version, source } of await rewinder.offers(volume)) {
+        for (const { atMs, cause, version, source } of await rewinder.offers(volume, copies.includes(volume))) {
           // error-exempt: a point that has expired meanwhile has no size.
           const bytes = withSizes ? await disk.ownBytesOf(source).catch(() => undefined) : undefined;
           listed.push({ volume, atMs, cause, version, ...(bytes !== undefined && { bytes }) });
         }
         const why = (await disk.refusalOf(volume)) ?? ((await hasRoom()) ? undefined : NO_ROOM);
-        if (why !== undefined) refusals.push({ volume, why });
+        if (why !== undefined && !copies.includes(volume)) refusals.push({ volume, why });
       }
       return { points: listed, refusals, isShort: (await pool.hasBtrfs()) && isUnderPressure(await disk.room()) };
     },
@@ -74,9 +74,9 @@ export function pointHandlers({
       }
       return uncopied;
     },
-    async 'points.copy'({ volume, toMs, as, bytes }) {
+    async 'points.copy'({ volume, toMs, orCopy, as, bytes }) {
       await points.locked([volume], async () => {
-        if (!(await pool.find(as))) await disk.copy(await rewinder.sourceOf(volume, toMs), as, bytes);
+        if (!(await pool.find(as))) await disk.copy(await rewinder.sourceOf(volume, toMs, orCopy), as, bytes);
       });
     },
     async 'points.drop'({ volumes: names }) {
