@@ -103,7 +103,7 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'POST /v2/*': ['pushes to the registry', "`create` on the namespace's `images`"],
   'DELETE /v2/*': ['deletes a tag or an image', "`delete` on the namespace's `images`"],
   'POST builds/*': [
-    'builds an image on a node, for [skein git](../apps/git.md#build-images)',
+    '[builds an image](../apps/builds.md) on a node',
     "`create` on `nodes/build` and on the pod's `pods/exec`",
   ],
   'GET registry/*': ["lists a namespace's images", "`list` on the namespace's `images`"],

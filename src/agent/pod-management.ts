@@ -1,6 +1,7 @@
 /** Wires what runs pods on this node: the kubelet, its images, node registration and node-pressure eviction. */
 import { join } from 'node:path';
 import { nodeReference, createEventRecorder } from '../client/event-recorder.js';
+import { buildCacheDirectory } from '../features/builds/node-feature.js';
 import { launchedCommand } from '../platform/host/launcher.js';
 import type { Stored } from '../api/object.js';
 import type { Node, Pod } from '../api/types/core-v1.js';
@@ -61,7 +62,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
     {
       config,
       nodeName,
-      caches: [join(config.dataDir, 'backups', 'cache')],
+      caches: [join(config.dataDir, 'backups', 'cache'), buildCacheDirectory(config.dataDir)],
       ownsMachine: runsPods(config),
       server: () => peerLabel({ name: nodeName, server: `${address.current}:${config.kubeletPort}` }),
     },

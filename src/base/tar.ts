@@ -8,15 +8,17 @@ export interface TarEntry {
   readonly type?: 'directory' | 'symlink';
   readonly mode?: number;
   readonly linkname?: string;
+  /** 1970 by default. */
+  readonly mtime?: Date;
   readonly content?: Buffer | { readonly size: number; open(): Readable };
 }
 
-/** Streams an archive that has no times or owners, so the same entries always give the same bytes. */
+/** Streams an archive without owners; the same entries always give the same bytes. */
 export function tarOf(entries: Iterable<TarEntry>): Readable {
   const archive = (createRequire(import.meta.url)('tar-stream') as typeof TarStream).pack();
   async function fill(): Promise<void> {
     for (const { content = Buffer.alloc(0), ...fields } of entries) {
-      const header = { ...fields, mtime: new Date(0) };
+      const header = { mtime: new Date(0), ...fields };
       if ('open' in content) await pipeline(content.open(), archive.entry({ ...header, size: content.size }));
       else
         await new Promise<void>((resolve, reject) =>

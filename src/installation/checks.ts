@@ -4,7 +4,12 @@ import { hostname, release, totalmem } from 'node:os';
 import { dirname } from 'node:path';
 import { existsSync } from 'node:fs';
 import type { Command } from '../platform/host/command.js';
-import { LEAST_VERSIONS, versionProblem, type VersionedProgram } from '../platform/host/program-versions.js';
+import {
+  isRecentBuildah,
+  LEAST_VERSIONS,
+  versionProblem,
+  type VersionedProgram,
+} from '../platform/host/program-versions.js';
 import { bypassedFirewall } from '../node/firewall/inspection.js';
 import { kernelHasWireguard } from '../node/network/wireguard/device.js';
 import { DOCKER_SNAP_PROBLEM } from './docker-snap.js';
@@ -75,6 +80,7 @@ const USEFUL: Readonly<Record<string, { readonly packages: readonly string[]; re
   conntrack: { packages: ['conntrack'], without: 'UDP flows to deleted endpoints last until they time out' },
   btrfs: { packages: ['btrfs-progs'], without: 'volumes have no size limits, replicas or snapshots' },
   restic: { packages: ['restic'], without: 'there can be no scheduled backups' },
+  buildah: { packages: ['buildah'], without: 'this machine cannot build current Dockerfiles for the cluster' },
   wg: { packages: ['wireguard-tools'], without: NO_WIREGUARD },
   'wireguard-go': { packages: ['wireguard-go'], without: `the kernel has no WireGuard either, so ${NO_WIREGUARD}` },
 };
@@ -230,6 +236,12 @@ export async function outdatedPrograms(command: Command): Promise<string[]> {
   return (await Promise.all(problems)).filter((problem) => problem !== undefined);
 }
 
+/** Debian 12 and Ubuntu 24.04 have one that is too old. A build names the way out there. */
+async function offersRecentBuildah(command: Command): Promise<boolean> {
+  const result = await command.run('env', ['LC_ALL=C', 'apt-cache', 'policy', 'buildah']).catch(() => undefined);
+  return isRecentBuildah(/Candidate: (?:\d+:)?(\d+\.\d+)/.exec(result?.stdout ?? '')?.[1] ?? '');
+}
+
 /** Some programs are needed only on some machines. */
 async function missingPrograms(
   command: Command,
@@ -243,6 +255,7 @@ async function missingPrograms(
     haproxy: servesIngress,
     // The engine's package includes the client before Debian 13, so only an installed engine can lack it.
     docker: engine.package === 'docker.io' && inPath('dockerd', path),
+    buildah: absent.includes('buildah') && (await offersRecentBuildah(command)),
     apparmor_parser: appArmor.startsWith('Y'),
     'wireguard-go': absent.includes('wireguard-go') && !(await kernelOffersWireguard(command)),
   };

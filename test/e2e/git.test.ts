@@ -1,18 +1,22 @@
 /** The shortest path from a push to a running service. The failures and previews are in `release/git.test.ts`. */
 import assert from 'node:assert/strict';
+import { useBuildah } from './harness/builds.js';
 import { useCluster } from './harness/cluster.js';
 import { composeFile, IMAGE, PASSWORD, PATIENCE_MS, useGit, WEB } from './harness/git.js';
 
 describe('skein git', function () {
   this.timeout(2 * PATIENCE_MS);
-  const cluster = useCluster(1, { runtime: 'docker', problems: [] });
+  const buildah = useBuildah('git');
+  const cluster = useCluster(1, { runtime: 'docker', env: buildah.env, problems: [] });
   const { server, git, skein, ends, serves } = useGit(cluster);
 
   it('builds and deploys a repository, follows a push, and leaves the project running when it is removed', async () => {
+    // `builds.test.ts` has Buildah.
+    await buildah.install('too old');
     const clone = await server.create('shop');
     await clone.push({
       'compose.yaml': composeFile({ web: { ...WEB, image: undefined, volumes: [], build: '.', ports: ['8080:80'] } }),
-      Dockerfile: `FROM ${IMAGE}\nCOPY text /\nRUN grep shop.svc /etc/resolv.conf && tr a-z A-Z </text >/www/index.html\n`,
+      Dockerfile: `FROM ${IMAGE}\nCOPY text /\nRUN [ $(date -r /text +%Y) != 1970 ] && grep shop.svc /etc/resolv.conf && tr a-z A-Z </text >/www/index.html\n`,
       text: 'one',
     });
     const flags = ['--interval', '2s', '--build', cluster.agent(1).name, '--build-memory', '256Mi'];

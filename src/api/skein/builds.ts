@@ -1,6 +1,6 @@
 /**
- * A build on a node's Docker Engine (ADR 78). The request's body is one line with the options as JSON, and then the
- * context as a tar archive. The answer is lines of JSON; after `isBuilt` comes the image, as `docker save` writes it.
+ * A build on a node (ADR 82). The request's body is one line with the options as JSON, and then the context as a tar
+ * archive. The answer is lines of JSON; after `isBuilt` comes the image, as `docker save` writes it.
  */
 import { flag, listOf, number, optional, record, text, type ValuesOf } from '../node-calls/shapes.js';
 
@@ -8,10 +8,18 @@ import { flag, listOf, number, optional, record, text, type ValuesOf } from '../
 export const BUILDS_PREFIX = '/skein/v1/builds/';
 /** The right to build on a node is `create` on this subresource of it. */
 export const BUILD_SUBRESOURCE = 'build';
-/** The name of the Dockerfile in the context. */
+/** On the pod that a build runs beside. */
+export const BUILD_LABEL = 'skein.dev/build';
+/** The name of the context's first entry, which holds exactly the text of `dockerfile`. */
 export const DOCKERFILE = '.dockerfile.skein';
+/** The context's directory with the additional contexts, each under its index. */
+export const CONTEXTS = '.contexts.skein';
+/** An additional context that is an image starts with this. */
+export const IMAGE_CONTEXT = 'docker-image://';
 export const MAX_BUILD_LINE_BYTES = 2 ** 20;
 export const MAX_BUILD_MS = 6 * 3_600_000;
+export const MAX_CONTEXT_BYTES = 384 * 2 ** 20;
+export const DEFAULT_BUILD_LIMITS = { memoryBytes: 2 * 2 ** 30, diskBytes: 10 * 2 ** 30, timeoutMs: 30 * 60_000 };
 
 const pairs = listOf(record({ name: text, value: text }));
 const OPTIONS = {
@@ -22,8 +30,15 @@ const OPTIONS = {
   noCache: flag,
   pull: flag,
   isOffline: flag,
+  /** The values are in Base64. */
+  secrets: optional(pairs),
+  /** The value is empty for a directory. */
+  contexts: optional(pairs),
+  /** Each is `NAME:ADDRESS`. */
+  hosts: optional(listOf(text)),
 };
-const REQUEST = { ...OPTIONS, diskBytes: number, timeoutMs: number };
+/** Release 0.4 sends no `dockerfile`, and gets Docker's classic builder. */
+const REQUEST = { ...OPTIONS, dockerfile: optional(text), diskBytes: number, timeoutMs: number };
 
 export type BuildOptions = ValuesOf<typeof OPTIONS>;
 export type BuildRequest = ValuesOf<typeof REQUEST>;
@@ -31,7 +46,15 @@ export const isBuildRequest = record(REQUEST);
 
 /** An empty message shows that the build goes on. */
 export interface BuildMessage {
+  /** The first message of a node that reads `dockerfile`. Release 0.4 sends none. */
+  readonly readsDockerfile?: true;
   readonly log?: string;
   readonly error?: string;
   readonly isBuilt?: true;
+}
+
+/** The first of the options that only Buildah carries out, by its name in a Compose file. */
+export function optionBeyondClassic({ secrets, contexts, hosts }: BuildOptions): string | undefined {
+  const options = { secrets, additional_contexts: contexts, extra_hosts: hosts };
+  return Object.entries(options).find(([, value]) => value?.length)?.[0];
 }

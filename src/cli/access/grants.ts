@@ -14,6 +14,9 @@ import {
   ACCESS_NAMESPACE,
   accountOf,
   bindingsOf,
+  BUILD_ROLE,
+  buildRoleOf,
+  CLUSTER_ROLES,
   CLUSTER_ROLE_BINDINGS,
   EXPIRES,
   GRANT_LABEL,
@@ -41,8 +44,12 @@ export async function listGrants(client: HttpClient): Promise<ListedGrant[]> {
   return items.flatMap(({ metadata: { name, annotations } }) => {
     const expires = annotations?.[EXPIRES];
     if (expires === undefined) return [];
-    const own = byGrant.get(name) ?? [];
-    const right = own.some(({ roleRef }) => roleRef.name !== ROLES.view) ? 'deploy' : 'view';
+    const all = byGrant.get(name) ?? [];
+    const build = all.find(({ roleRef }) => roleRef.name.startsWith(BUILD_ROLE));
+    const own = all.filter((one) => one !== build);
+    const right =
+      (own.some(({ roleRef }) => roleRef.name !== ROLES.view) ? 'deploy' : 'view') +
+      (build ? `,build:${build.roleRef.name.slice(BUILD_ROLE.length)}` : '');
     return { name, right, expires, projects: own.map(({ metadata }) => metadata.namespace || '*') };
   });
 }
@@ -97,6 +104,7 @@ export async function createGrant(
   for (const name of [ACCESS_NAMESPACE, ...grant.namespaces])
     await client.create(NAMESPACES, { metadata: { name } }).catch(unless(isAlreadyExists));
   await client.create(SERVICEACCOUNTS, accountOf(grant.name, rfc3339(nowMs + lifeMs)));
+  if (grant.builder) await client.create(CLUSTER_ROLES, buildRoleOf(grant.builder)).catch(unless(isAlreadyExists));
   for (const binding of bindingsOf(grant)) await client.create(resourceOf(binding), binding);
   const spec = { expirationSeconds: Math.round(lifeMs / 1000) };
   const { status } = await client.connection.json<{ status: { token: string; expirationTimestamp: string } }>({

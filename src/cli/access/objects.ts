@@ -4,8 +4,9 @@
  */
 import type { KubeObject } from '../../api/object.js';
 import type { ResourceRef } from '../../api/resource.js';
+import { BUILD_SUBRESOURCE } from '../../api/skein/builds.js';
 import type { ServiceAccount } from '../../api/types/core-v1.js';
-import type { RoleBinding } from '../../api/types/rbac-v1.js';
+import type { ClusterRole, RoleBinding } from '../../api/types/rbac-v1.js';
 
 /** No grant reaches this namespace, because its holder could make tokens for the others. */
 export const ACCESS_NAMESPACE = 'skein-access';
@@ -24,6 +25,16 @@ const bindingRef = (kind: string, namespaced: boolean): ResourceRef<RoleBinding>
 export const ROLE_BINDINGS = bindingRef('RoleBinding', true);
 export const CLUSTER_ROLE_BINDINGS = bindingRef('ClusterRoleBinding', false);
 
+export const CLUSTER_ROLES: ResourceRef<ClusterRole> = {
+  group: RBAC,
+  version: 'v1',
+  resource: 'clusterroles',
+  kind: 'ClusterRole',
+  namespaced: false,
+};
+/** Followed by a node's name. All grants share that role. */
+export const BUILD_ROLE = 'skein:build:';
+
 export const ROLES = { view: 'view', deploy: 'edit' } as const;
 
 export interface Grant {
@@ -31,6 +42,8 @@ export interface Grant {
   readonly right: keyof typeof ROLES;
   /** The namespaces of the projects; empty for all. */
   readonly namespaces: readonly string[];
+  /** The node on which the holder may build. */
+  readonly builder?: string | undefined;
 }
 
 export const accountOf = (name: string, expires: string): ServiceAccount => ({
@@ -38,14 +51,24 @@ export const accountOf = (name: string, expires: string): ServiceAccount => ({
   automountServiceAccountToken: false,
 });
 
-export function bindingsOf({ name, right, namespaces }: Grant): RoleBinding[] {
+export const buildRoleOf = (node: string): ClusterRole => ({
+  metadata: { name: BUILD_ROLE + node },
+  rules: [{ apiGroups: [''], resources: [`nodes/${BUILD_SUBRESOURCE}`], resourceNames: [node], verbs: ['create'] }],
+});
+
+export function bindingsOf({ name, right, namespaces, builder }: Grant): RoleBinding[] {
   const metadata = { name: `skein:access:${name}`, labels: { [GRANT_LABEL]: name } };
   const binding = {
     roleRef: { apiGroup: RBAC, kind: 'ClusterRole', name: ROLES[right] },
     subjects: [{ kind: 'ServiceAccount', namespace: ACCESS_NAMESPACE, name }],
   };
-  if (namespaces.length === 0) return [{ metadata, ...binding }];
-  return namespaces.map((namespace) => ({ metadata: { ...metadata, namespace }, ...binding }));
+  const build = {
+    ...binding,
+    metadata: { ...metadata, name: `${metadata.name}:build` },
+    roleRef: { ...binding.roleRef, name: BUILD_ROLE + builder },
+  };
+  const projects = namespaces.map((namespace) => ({ metadata: { ...metadata, namespace }, ...binding }));
+  return [...(projects.length > 0 ? projects : [{ metadata, ...binding }]), ...(builder ? [build] : [])];
 }
 
 export const resourceOf = ({ metadata }: KubeObject): ResourceRef<RoleBinding> =>

@@ -13,6 +13,7 @@ import { addConnectionOptions, connect, credentialsFor, type ConnectionFlags } f
 import type { CliContext } from '../context.js';
 import { parseDuration } from '../duration.js';
 import { CliError, UsageError } from '../failure.js';
+import { checkBuilder } from '../images/builder-check.js';
 import { changeKubeconfig, type Content } from '../kubeconfig-file.js';
 import { columns } from '../printers/columns.js';
 
@@ -21,6 +22,7 @@ interface GrantFlags extends ConnectionFlags {
   readonly allProjects?: boolean;
   readonly view?: boolean;
   readonly privileged?: boolean;
+  readonly build?: string;
   readonly expires: string;
   readonly replace?: boolean;
   readonly output?: string;
@@ -43,6 +45,7 @@ export function configure(command: Command, context: CliContext): void {
         'Allow pods with paths of machines, which makes the holder root on every node',
       ).conflicts('view'),
     )
+    .addOption(new Option('--build <node>', 'Allow building images on this node, without Docker').conflicts('view'))
     .option('--expires <duration>', 'Lifetime, such as 8h or 30d', '90d')
     .option('--replace', 'Revoke an existing grant of that name first')
     .option('-o, --output <file>', 'Write it to this new file, readable by its owner only (default: print it)')
@@ -64,13 +67,13 @@ function checked(name: string): string {
   throw new UsageError(`${JSON.stringify(name)} cannot name a grant: use lowercase letters, digits and "-"`);
 }
 
-function grantOf(name: string, { project = [], allProjects, view, privileged }: GrantFlags): Grant {
+function grantOf(name: string, { project = [], allProjects, view, privileged, build }: GrantFlags): Grant {
   if (project.length === 0 && !allProjects) throw new UsageError('name projects with --project, or use --all-projects');
   if (allProjects && !view && !privileged)
     throw new UsageError('who may deploy to all namespaces can take over the cluster: add --privileged, or --view');
   const namespaces = [...new Set(project.map(objectName))];
   if (project.includes('')) throw new UsageError('--project must not be empty');
-  return { name: checked(name), right: view ? 'view' : 'deploy', namespaces };
+  return { name: checked(name), right: view ? 'view' : 'deploy', namespaces, builder: build };
 }
 
 function lifeOf(text: string): number {
@@ -88,6 +91,7 @@ async function grant(name: string, flags: GrantFlags, context: CliContext): Prom
   const cluster = await clusterEntryOf(client, flags, context);
   if (!flags.replace && (await listGrants(client)).some((one) => one.name === name))
     throw new CliError(`${name} has access already: add --replace to end that, and to make a new kubeconfig`);
+  if (flags.build !== undefined) await checkBuilder(client, flags.build, 'the holder', context);
   const open = await checkNamespaces(client, wanted.namespaces);
   if (wanted.right === 'deploy' && !flags.privileged) await confineAll(open, flags, context);
   await revokeGrant(client, name);

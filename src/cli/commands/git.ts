@@ -64,7 +64,7 @@ const addOptions = (command: Command): Command =>
     .option('--no-allow-path', 'Take all of these back')
     .option('--privileged', 'Allow host paths and the like; whoever can push is then root on the nodes')
     .option('--no-privileged', 'Take that back')
-    .option('--build <node>', 'Build images on this node; whoever can push can then read its images')
+    .option('--build <node>', 'Build images on this node')
     .option('--no-build', 'Take that back')
     .option('--build-memory <size>', 'Memory of a build (default: 2Gi)')
     .option('--build-disk <size>', 'Disk space of a build (default: 10Gi)')

@@ -10,6 +10,7 @@ import { child, withEntries, withFields, without } from '../../compose/read/tree
 import { DEFAULT_STORAGE_CLASS } from '../../compose/translate/claims.js';
 import { objectsOf, translate } from '../../compose/translate/translate.js';
 import { Warnings } from '../../compose/warnings.js';
+import { addBuildOptions, type BuildFlags } from '../compose/build-flags.js';
 import { dockerDataFor } from '../compose/import/leftovers.js';
 import { addProjectOptions, ignoreFlags, repeated, stopTimeOption, timeoutOf } from '../compose/project-flags.js';
 import { diskFiles, explained, namespaceOf, printWarnings, projectWith } from '../compose/project.js';
@@ -22,7 +23,7 @@ import { jsonText, yamlText } from '../printers/documents.js';
 import { printable } from '../printers/printable.js';
 import { printProblems } from '../problems.js';
 
-interface Flags extends SessionFlags, ExposureFlags {
+interface Flags extends SessionFlags, ExposureFlags, BuildFlags {
   readonly dryRun?: 'client' | 'server';
   readonly output?: 'yaml' | 'json';
   readonly storageClass: string;
@@ -82,7 +83,7 @@ export function configure(command: Command, context: CliContext): void {
       new Option('-o, --output <format>', 'Output format of --dry-run (default: yaml)').choices(['yaml', 'json']),
     );
   ignoreFlags(command, '-d, --detach', '--wait', '--quiet-pull', '--quiet-build', '--no-color', '-y, --yes');
-  addConnectionOptions(command).action((services: string[], flags: Flags) => {
+  addConnectionOptions(addBuildOptions(command)).action((services: string[], flags: Flags) => {
     const timeout = flags.waitTimeout === undefined ? flags.timeout : `${flags.waitTimeout}s`;
     // In `--pull web`, the word is a service.
     if (typeof flags.pull === 'string' && !['always', 'missing', 'never', 'policy'].includes(flags.pull))

@@ -7,6 +7,7 @@ import type { Project } from '../../compose/read/project.js';
 import { translate, type TranslateOptions } from '../../compose/translate/translate.js';
 import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
+import type { BuildFlags } from './build-flags.js';
 import { environmentOf } from './environment.js';
 import { openProject, type DeployedProject } from './operations/deployed.js';
 import { timeoutOf, type ProjectFlags } from './project-flags.js';
@@ -29,11 +30,12 @@ export async function openSession(flags: SessionFlags, context: CliContext, proj
 /** `common` has the options that come from the command line. */
 export function sourceOf(
   project: Project,
-  { http, client: { namespace } }: DeployedProject,
+  deployed: DeployedProject,
   context: CliContext,
   common: Partial<TranslateOptions> = {},
-  choices: ExposureFlags = {},
+  choices: ExposureFlags & BuildFlags = {},
 ): Source {
+  const { namespace } = deployed.client;
   return {
     project,
     translate: (options, warn = () => undefined) =>
@@ -45,7 +47,8 @@ export function sourceOf(
           warn,
         ),
       ),
-    build: async (builds) => (await import('./images.js')).buildImages(builds, http, namespace, context),
+    build: async (builds) =>
+      (await import('./images.js')).buildImages(builds, { project, deployed, flags: choices }, context),
   };
 }
 

@@ -4,7 +4,7 @@
  */
 import { identityToRecipient } from 'age-encryption';
 import { isForbidden } from '../../api/errors.js';
-import { CONFIGMAPS, NAMESPACES, NODES, SECRETS } from '../../api/resource.js';
+import { CONFIGMAPS, NAMESPACES, SECRETS } from '../../api/resource.js';
 import { objectName } from '../../api/skein/compose-names.js';
 import {
   dataOf,
@@ -20,6 +20,7 @@ import { sameJson } from '../../base/same-json.js';
 import { unless } from '../../compose/deploy/project-client.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
+import { checkBuilder } from '../images/builder-check.js';
 import { confirm } from '../service.js';
 import { allowNeeds, checkAdoption, checkNesting } from './access.js';
 import { checkDeployed, Follower, pendingIn } from './follow.js';
@@ -33,14 +34,6 @@ import { type GitSource, type Keys } from '../../git/source.js';
 const KEY_WAIT_MS = 10 * 60_000;
 /** Servers ban clients that fail to sign in too often. */
 const KEY_RETRY_MS = 20_000;
-
-async function checkBuilder(source: GitSource, node: string): Promise<void> {
-  const found = await source.find(NODES, '', node);
-  if (!found) throw new CliError(`there is no node ${node}; see skein get nodes`);
-  const runtime = found.status?.nodeInfo?.containerRuntimeVersion ?? '';
-  if (!runtime.startsWith('docker:'))
-    throw new CliError(`a build needs Docker Engine, but ${node} runs ${printable(runtime)}`);
-}
 
 async function install(
   source: GitSource,
@@ -192,12 +185,7 @@ export async function add(
     isSameServer(url, before) ? stored : { ...stored, token: undefined, statusToken: undefined },
     context,
   );
-  if (flags.build) {
-    await checkBuilder(source, flags.build);
-    stderr.write(
-      `Warning: whoever can push can now read every image on ${flags.build}, and fetch URLs from its network\n`,
-    );
-  }
+  if (flags.build) await checkBuilder(source.client, flags.build, 'whoever can push', context);
   if (flags.privileged) stderr.write('Warning: whoever can push can now become root on every node\n');
   for (const path of flags.allowPath || [])
     stderr.write(`Warning: whoever can push can now mount ${printable(path)} on every node\n`);

@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { posix, resolve } from 'node:path';
 import { generateX25519Identity } from 'age-encryption';
 import { dns1123Subdomain } from '../../api/names.js';
-import { MAX_BUILD_MS } from '../../api/skein/builds.js';
+import { DEFAULT_BUILD_LIMITS, MAX_BUILD_MS } from '../../api/skein/builds.js';
 import type { GitSettings } from '../../api/skein/git-sources.js';
 import { allowedPathIn, allowedPathText } from '../../api/skein/machine-access.js';
 import { printable } from '../../base/printable.js';
@@ -135,13 +135,22 @@ function buildOf(flags: AddFlags, before: GitSettings['build']): GitSettings['bu
   const node = flags.build ?? before?.node;
   if (!node && (flags.buildMemory ?? flags.buildDisk ?? flags.buildTimeout))
     throw new UsageError('the limits of builds need --build NODE');
-  if (!node) return undefined;
-  if (dns1123Subdomain(node).length > 0) throw invalid('build', node, 'the name of a node');
+  return node ? builderOf('build', node, flags, before) : undefined;
+}
+
+/** `flag` is the one that names the node. */
+export function builderOf(
+  flag: string,
+  node: string,
+  flags: Pick<AddFlags, 'buildMemory' | 'buildDisk' | 'buildTimeout'>,
+  before = DEFAULT_BUILD_LIMITS,
+): NonNullable<GitSettings['build']> {
+  if (dns1123Subdomain(node).length > 0) throw invalid(flag, node, 'the name of a node');
   return {
     node,
-    memoryBytes: sizeOf('build-memory', flags.buildMemory) ?? before?.memoryBytes ?? 2 * GIB,
-    diskBytes: sizeOf('build-disk', flags.buildDisk) ?? before?.diskBytes ?? 10 * GIB,
-    timeoutMs: durationOf('build-timeout', flags.buildTimeout, MAX_BUILD_MS) ?? before?.timeoutMs ?? 30 * MINUTE,
+    memoryBytes: sizeOf('build-memory', flags.buildMemory) ?? before.memoryBytes,
+    diskBytes: sizeOf('build-disk', flags.buildDisk) ?? before.diskBytes,
+    timeoutMs: durationOf('build-timeout', flags.buildTimeout, MAX_BUILD_MS) ?? before.timeoutMs,
   };
 }
 

@@ -1,21 +1,37 @@
 /**
  * The disk that a build may take. Docker has no quota for it on most file systems, so the free space is watched, and
- * what others write meanwhile counts too. Pure.
+ * what others write meanwhile counts too. Buildah has a quota, and only the node's reserve is watched.
  */
 import type { StatsFs } from 'node:fs';
+import { statfs } from 'node:fs/promises';
 import { bytesText } from '../../base/bytes-text.js';
+import type { Clock } from '../../base/clock.js';
+import { errorText } from '../../base/log.js';
+import { WATCH_MS, type Job } from './job.js';
 
 export type Room = Pick<StatsFs, 'bsize' | 'blocks' | 'bavail' | 'files' | 'ffree'>;
 
 /** A build stops well before the default thresholds of eviction, which are 10 % or 2 GiB, and 5 % of the inodes. */
 const RESERVE = { share: 0.2, bytes: 4 * 2 ** 30, inodes: 0.1 };
 
-/** Why the build must stop, if it must. */
+export const reserveOf = ({ blocks, bsize }: Room): number => Math.min(RESERVE.share * blocks * bsize, RESERVE.bytes);
+
+export const tookTooMuch = (limitBytes: number): string => `it took more than ${bytesText(limitBytes)} of disk`;
+
+/** Why the build must stop, if it must. Pure. */
 export function diskRefusal(before: Room, now: Room, limitBytes: number): string | undefined {
-  const reserve = Math.min(RESERVE.share * now.blocks * now.bsize, RESERVE.bytes);
-  if (now.bavail * now.bsize < reserve) return `the node's disk has less than ${bytesText(reserve)} free`;
+  if (now.bavail * now.bsize < reserveOf(now)) return `the node's disk has less than ${bytesText(reserveOf(now))} free`;
   if (now.ffree < RESERVE.inodes * now.files) return "the node's disk is nearly out of inodes";
-  return (before.bavail - now.bavail) * now.bsize > limitBytes
-    ? `it took more than ${bytesText(limitBytes)} of disk`
-    : undefined;
+  return (before.bavail - now.bavail) * now.bsize > limitBytes ? tookTooMuch(limitBytes) : undefined;
+}
+
+/** Stops the job when the disk with `path` runs short. */
+export function watchDisk(clock: Clock, { signal, stop }: Job, path: string, limitBytes: number): void {
+  async function watch(): Promise<string> {
+    for (const before = await statfs(path); ; await clock.sleep(WATCH_MS, signal)) {
+      const refusal = diskRefusal(before, await statfs(path), limitBytes);
+      if (refusal) return refusal;
+    }
+  }
+  watch().then(stop, (error: unknown) => stop(errorText(error)));
 }

@@ -2,16 +2,13 @@
 import { pipeline } from 'node:stream/promises';
 import { ApiError, badRequest, forbidden, serviceUnavailable } from '../../api/errors.js';
 import { NODES, PODS, type ResourceRef } from '../../api/resource.js';
-import { BUILD_SUBRESOURCE, BUILDS_PREFIX, MAX_BUILD_MS } from '../../api/skein/builds.js';
+import { BUILD_SUBRESOURCE, BUILDS_PREFIX, MAX_BUILD_MS, MAX_CONTEXT_BYTES } from '../../api/skein/builds.js';
 import { errorText } from '../../base/log.js';
 import { NodeCallError, type NodeCalls } from '../../client/node-calls/calls.js';
 import type { Target } from '../../control/apiserver/http/access.js';
 import { bodyOf } from '../../control/apiserver/http/exchange.js';
 import type { Route, RouteCall } from '../../control/apiserver/http/routes.js';
 import type { Feature } from '../feature.js';
-
-/** The largest commit with the headers of its files. */
-const MAX_CONTEXT_BYTES = 384 * 2 ** 20;
 
 const creating = (
   { group, version, resource }: ResourceRef,
@@ -34,6 +31,8 @@ async function forward(calls: NodeCalls, { url, rest: node, upload, response, is
     .call(node, 'builds.run', { namespace, pod }, { data: upload, signal: gone.signal })
     .catch((error: unknown) => {
       if (error instanceof ApiError) throw error;
+      if (error instanceof NodeCallError && error.status === 429)
+        throw new ApiError(429, 'TooManyRequests', error.message);
       throw (error instanceof NodeCallError && error.status < 409 ? badRequest : serviceUnavailable)(errorText(error));
     });
   response.writeHead(200, { 'content-type': 'application/octet-stream' });

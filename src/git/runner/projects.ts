@@ -160,7 +160,7 @@ export function inputsOf({ settings, keys }: Reader, revision: Revision, files: 
   const builds = services.flatMap(([name, service]) => {
     const build = child(service, 'build');
     if (!build?.value) return [];
-    if (settings.build) return planBuild(name, service, encrypted, key);
+    if (settings.build) return planBuild(name, project, { encrypted, decrypted: files }, key);
     const advice = 'name an image that your CI builds, or have an administrator run skein git add with --build NODE';
     throw errorAt(build.at, `services.${name}.build: this source may not build; ${advice}`);
   });

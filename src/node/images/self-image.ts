@@ -14,6 +14,7 @@ import { RuntimeError } from '../runtime/runtime.js';
 const BUNDLE = fileURLToPath(new URL('../../', import.meta.url));
 /** Before version 2.34, glibc loads these when it first resolves a name. */
 const RESOLVERS = ['libnss_dns.so.2', 'libnss_files.so.2', 'libresolv.so.2'];
+const ROOTS = ['/etc/ssl/certs/ca-certificates.crt', '/etc/pki/tls/certs/ca-bundle.crt', '/etc/ssl/ca-bundle.pem'];
 
 /** The image's name in the runtime, which differs for each build. */
 export async function selfReference(): Promise<string> {
@@ -32,6 +33,19 @@ async function libraries(): Promise<string[]> {
   const loaded = listed.split('\n').filter((path) => path.startsWith('/'));
   const optional = loaded.flatMap((path) => RESOLVERS.map((name) => join(dirname(path), name)));
   return [...new Set([...loaded, ...optional].filter((path) => existsSync(path)))];
+}
+
+/**
+ * Distributions build Node.js to read some of its own modules from files, and to take its roots of trust from the
+ * system. The Node.js of a release has both built in.
+ */
+export function filesOutsideNode(defines: readonly string[], exists: (path: string) => boolean) {
+  const modules = defines.flatMap((one) => /^NODE_SHARED_BUILTIN_\w+_PATH=(\/.*)/.exec(one)?.[1] ?? []);
+  const roots = defines.includes('NODE_OPENSSL_CERT_STORE') ? ROOTS.find(exists) : undefined;
+  return {
+    files: [...modules, ...(roots ? [roots] : [])].filter(exists),
+    env: roots ? [`SSL_CERT_FILE=${roots}`] : [],
+  };
 }
 
 async function layerOf(shared: readonly string[]): Promise<TarEntry[]> {
@@ -58,7 +72,8 @@ async function layerOf(shared: readonly string[]): Promise<TarEntry[]> {
 /** The image as `docker save` writes it. The files are read twice, so that they need neither memory nor disk. */
 export async function selfArchive(reference: string): Promise<Readable> {
   const shared = await libraries();
-  const layer = await layerOf(shared);
+  const outside = filesOutsideNode(process.config.target_defaults.defines as string[], existsSync);
+  const layer = await layerOf([...shared, ...outside.files]);
   const hash = createHash('sha256');
   let size = 0;
   for await (const chunk of tarOf(layer) as AsyncIterable<Buffer>) {
@@ -71,7 +86,11 @@ export async function selfArchive(reference: string): Promise<Readable> {
     config: {
       Entrypoint: [SELF_NODE, SELF_MAIN],
       User: '65534:65534',
-      Env: ['HOME=/tmp', `LD_LIBRARY_PATH=${[...new Set(shared.map((path) => join(path, '..')))].join(':')}`],
+      Env: [
+        'HOME=/tmp',
+        `LD_LIBRARY_PATH=${[...new Set(shared.map((path) => join(path, '..')))].join(':')}`,
+        ...outside.env,
+      ],
     },
     rootfs: { type: 'layers', diff_ids: [`sha256:${hash.digest('hex')}`] },
   };

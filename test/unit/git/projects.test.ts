@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ignoredBy } from '../../../src/git/runner/dockerignore.js';
+import { ignoredBy } from '../../../src/compose/build/dockerignore.js';
 import { slugOf } from '../../../src/git/runner/preview-project.js';
 import { plain } from '../../../src/compose/read/tree.js';
 import type { Json } from '../compose/project.js';

@@ -15,12 +15,29 @@ const expressionOf = (pattern: string) =>
     return WILDCARDS.get(token) ?? `\\x{${token.charCodeAt(token.length - 1).toString(16)}}`;
   });
 
+function rulesIn(text: string): { readonly isException: boolean; readonly pattern: string }[] {
+  const lines = text.split('\n').filter((one) => !one.startsWith('#') && one.trim() !== '');
+  return lines.map((line) => {
+    const isException = line.trim().startsWith('!');
+    const pattern = posix.normalize(line.trim().slice(Number(isException)).trim()).replaceAll(/^\/|\/$/g, '');
+    return { isException, pattern };
+  });
+}
+
+/** Whether an exception may keep something in an ignored directory. If not, the directory need not be read. */
+export function searchedBy(text: string): (directory: string) => boolean {
+  const exceptions = rulesIn(text).flatMap(({ isException, pattern }) => (isException ? pattern : []));
+  return (directory) =>
+    exceptions.some((pattern) => {
+      const [literal = ''] = pattern.split(/[*?[\\]/, 1);
+      return literal.startsWith(`${directory}/`) || (literal !== pattern && `${directory}/`.startsWith(literal));
+    });
+}
+
 /** The last rule that matches a path, or a directory above it, decides. Throws for a malformed pattern. */
 export function ignoredBy(text: string): (path: string) => boolean {
   const groups: { isException: boolean; expressions: string[] }[] = [];
-  for (const line of text.split('\n').filter((one) => !one.startsWith('#') && one.trim() !== '')) {
-    const isException = line.trim().startsWith('!');
-    const pattern = posix.normalize(line.trim().slice(Number(isException)).trim()).replaceAll(/^\/|\/$/g, '');
+  for (const { isException, pattern } of rulesIn(text)) {
     if (groups.at(-1)?.isException !== isException) groups.push({ isException, expressions: [] });
     groups.at(-1)?.expressions.push(expressionOf(pattern));
   }

@@ -1,0 +1,123 @@
+/** Has a node build an image, and pushes that to the cluster's registry. `skein up` and the Git runner both use it. */
+import { Readable } from 'node:stream';
+import { stripVTControlCharacters } from 'node:util';
+import { beyondClassic, platformArgumentsIn } from '../../api/dockerfile/classic.js';
+import { parseDockerfile } from '../../api/dockerfile/parse.js';
+import type { Repository } from '../../api/registry/names.js';
+import {
+  BUILD_LABEL,
+  BUILDS_PREFIX,
+  MAX_BUILD_LINE_BYTES,
+  optionBeyondClassic,
+  type BuildMessage,
+  type BuildRequest,
+} from '../../api/skein/builds.js';
+import type { GitSettings } from '../../api/skein/git-sources.js';
+import { selfContainer } from '../../api/skein/self-image.js';
+import type { Pod } from '../../api/types/core-v1.js';
+import type { Clock } from '../../base/clock.js';
+import { LeadingLines } from '../../base/leading-lines.js';
+import { safeSuffix, systemRandom } from '../../base/random.js';
+import { tarOf } from '../../base/tar.js';
+import type { HttpConnection } from '../../client/http-connection.js';
+import type { BuildPlan } from '../../compose/build/plan.js';
+import { POLL_MS, type ProjectClient } from '../../compose/deploy/project-client.js';
+import { CliError } from '../failure.js';
+import { pushImage, type Pushed, type PushTarget } from './push.js';
+
+const START_MS = 120_000;
+/** The node sends something every 15 s. */
+const SILENCE_MS = 120_000;
+
+export type Builder = NonNullable<GitSettings['build']>;
+
+/** Another try would fail again. */
+export class BuildFailed extends CliError {}
+
+export interface BuildDeps {
+  readonly connection: HttpConnection;
+  readonly clock: Clock;
+  readonly log: (text: string) => void;
+  /** Is awaited before the image is pushed. */
+  readonly confirm?: () => Promise<void>;
+  readonly check?: PushTarget['check'] | undefined;
+}
+
+/** This pod only waits. It reserves the build's memory, and lends it its network and its pull secrets. */
+export function holderOf(namespace: string, { node, memoryBytes, timeoutMs }: Builder, labels = {}): Pod {
+  const wait = `Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ${timeoutMs + START_MS})`;
+  const memory = String(memoryBytes);
+  return {
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { namespace, name: `build-${safeSuffix(systemRandom, 8)}`, labels: { [BUILD_LABEL]: 'true', ...labels } },
+    spec: {
+      nodeName: node,
+      restartPolicy: 'Never',
+      terminationGracePeriodSeconds: 0,
+      automountServiceAccountToken: false,
+      containers: [
+        { ...selfContainer('build', ['-e', wait]), resources: { requests: { memory }, limits: { memory } } },
+      ],
+    },
+  };
+}
+
+export async function untilRunning(client: ProjectClient, clock: Clock, pod: Pod): Promise<void> {
+  for (const deadlineMs = clock.monotonicMs() + START_MS; ; await clock.sleep(POLL_MS)) {
+    const { phase, message, containerStatuses } = ((await client.find(pod)) as Pod | undefined)?.status ?? {};
+    if (phase === 'Running') return;
+    if (phase === 'Pending' && clock.monotonicMs() < deadlineMs) continue;
+    throw new Error(
+      message ?? containerStatuses?.[0]?.state?.waiting?.message ?? 'the pod of the build does not start',
+    );
+  }
+}
+
+/** A node of release 0.4 gives the classic builder whatever it gets. */
+function refuseEarlierNode({ service, options, dockerfile }: BuildPlan, node: string): void {
+  const file = parseDockerfile(dockerfile);
+  const need = optionBeyondClassic(options) ?? beyondClassic(file) ?? platformArgumentsIn(file)[0];
+  if (need) throw new BuildFailed(`${service}: ${need} needs a newer release of skein on ${node}`);
+}
+
+export async function buildBeside(
+  { connection, clock, log, confirm, check }: BuildDeps,
+  { node, diskBytes, timeoutMs, pod }: Builder & { readonly pod: Pod },
+  repository: Repository,
+  plan: BuildPlan,
+): Promise<Pushed> {
+  // Git has no file times. Web servers make ETags of them, and compilers look at them, so they must move on.
+  const mtime = new Date(clock.nowMs());
+  async function* body() {
+    const request: BuildRequest = { ...plan.options, dockerfile: plan.dockerfile, diskBytes, timeoutMs };
+    yield Buffer.from(`${JSON.stringify(request)}\n`);
+    yield* tarOf(plan.context.map((entry) => ({ mtime, ...entry })));
+  }
+  const answer = await connection.stream({
+    method: 'POST',
+    path: BUILDS_PREFIX + node,
+    query: { namespace: repository.namespace, pod: pod.metadata.name },
+    contentType: 'application/octet-stream',
+    body: Readable.from(body()),
+    timeoutMs: timeoutMs + SILENCE_MS,
+  });
+  const expect = (ms: number) => clock.timer(ms, () => answer.destroy(new Error('it has stopped answering')));
+  try {
+    const lines = new LeadingLines(answer, MAX_BUILD_LINE_BYTES);
+    const next = async () => JSON.parse(await lines.line().finally(expect(SILENCE_MS))) as BuildMessage;
+    let message = await next();
+    if (!message.readsDockerfile) refuseEarlierNode(plan, node);
+    for (; !message.isBuilt; message = await next()) {
+      if (message.error !== undefined)
+        throw new BuildFailed(`${plan.service}: the build failed: ${stripVTControlCharacters(message.error)}`);
+      log(stripVTControlCharacters(message.log ?? ''));
+    }
+    await confirm?.();
+    const target = { repository, tag: 'latest', ...(check && { check }) };
+    const pushed = pushImage(connection, { archive: Readable.from(lines.rest()) }, target, { env: {} });
+    return await pushed.finally(expect(timeoutMs));
+  } finally {
+    answer.destroy();
+  }
+}

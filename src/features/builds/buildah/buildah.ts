@@ -1,0 +1,133 @@
+/** Builds with Buildah, in a sandbox and on the cache of the pod's namespace. */
+import { Readable } from 'node:stream';
+import { NAMESPACES } from '../../../api/resource.js';
+import { errorText } from '../../../base/log.js';
+import { tarOf } from '../../../base/tar.js';
+import { launchedCommand } from '../../../platform/host/launcher.js';
+import { BaseImages } from '../base-images.js';
+import { tookTooMuch, watchDisk } from '../disk-limit.js';
+import { cgroupFilesOf, resolvConfOf } from '../holder.js';
+import type { BuildDeps, Builder, Job } from '../job.js';
+import { Cache } from './caches.js';
+import { forBuildah } from './dockerfile.js';
+import { inputFiles, systemFiles } from './inputs.js';
+import { findPrograms, type Programs } from './programs.js';
+import { Sandbox } from './sandbox.js';
+
+const MAX_MESSAGE_CHARACTERS = 240;
+
+/** Buildah's last error, which starts with the whole step and ends with the cause. */
+export function failureIn(log: string): string {
+  const lines = log.trimEnd().split('\n');
+  const start = lines.findLastIndex((line) => line.startsWith('Error: '));
+  const text = lines
+    .slice(start)
+    .join(' ')
+    .replace(/^Error: /, '');
+  const half = MAX_MESSAGE_CHARACTERS / 2;
+  return text.length > 2 * half ? `${text.slice(0, half)} … ${text.slice(-half)}` : text;
+}
+
+class BuildahBuilder implements Builder {
+  private sandbox: Sandbox | undefined;
+  private isReady = false;
+  private isFull = false;
+
+  constructor(
+    private readonly deps: BuildDeps,
+    private readonly job: Job,
+    private readonly programs: Programs,
+    private readonly cache: Cache,
+  ) {}
+
+  /** Takes nothing of the context, so another builder can still have it. */
+  async start(): Promise<void> {
+    const [{ programs, cache }, { holder, request, signal, log }] = [this, this.job];
+    const [resolvConf, cgroupFiles] = [await resolvConfOf(holder), await cgroupFilesOf(holder)];
+    if (cgroupFiles.length === 0) this.job.stop('its pod has ended');
+    signal.throwIfAborted();
+    const settings = { programs, cgroupFiles, pid: holder.pid, root: cache.mountPoint, disk: cache.file };
+    const sandbox = new Sandbox({ ...settings, diskBytes: Math.floor(request.diskBytes) }, (text) =>
+      this.isReady ? log(text) : undefined,
+    );
+    this.sandbox = sandbox;
+    signal.addEventListener('abort', () => sandbox.stop());
+    await this.converse(sandbox, async () => {
+      await sandbox.expect('started');
+      await sandbox.send(tarOf(systemFiles(resolvConf)));
+      await sandbox.expect('ready');
+    });
+    this.isReady = true;
+  }
+
+  async build(): Promise<Readable> {
+    const [{ sandbox }, { request, context, platform }] = [this, this.job];
+    if (!sandbox) throw new Error('the builder has not started');
+    const prepared = forBuildah(request.dockerfile ?? '', request, platform, this.programs.version);
+    await this.converse(sandbox, () => sandbox.send(context.iterator({ destroyOnReturn: false })));
+    const bases = await BaseImages.of(this.deps, this.job);
+    const imageIds: string[] = [];
+    for (const [reference, name] of prepared.images) {
+      const { id, cannotBeSaved } = await bases.get(reference);
+      imageIds.push(id);
+      // Buildah pulls it by itself.
+      if (cannotBeSaved) continue;
+      const answer = await this.converse(sandbox, async () => {
+        await sandbox.write(`${id.replace('sha256:', '')} ${name}\n`);
+        return sandbox.expect('present', 'absent');
+      });
+      if (answer === 'present') continue;
+      const archive = await this.deps.runtime.saveImage(id);
+      await this.converse(sandbox, () => sandbox.send(archive));
+    }
+    const inputs = inputFiles(prepared, request, { runtime: this.programs.runtime, imageIds });
+    await this.converse(sandbox, async () => {
+      await sandbox.write('\n');
+      await sandbox.send(tarOf(inputs));
+      await sandbox.expect('built');
+    });
+    return Readable.from(sandbox.rest());
+  }
+
+  async close(): Promise<void> {
+    this.sandbox?.stop();
+    await this.sandbox?.ended;
+    await this.cache.close(this.isReady && !this.isFull);
+  }
+
+  /** A broken pipe says nothing, so a failure is taken from the log. */
+  private async converse<T>(sandbox: Sandbox, talk: () => Promise<T>): Promise<T> {
+    try {
+      return await talk();
+    } catch (cause) {
+      sandbox.stop();
+      await sandbox.ended;
+      this.isFull = /no space left on device/i.test(sandbox.tail);
+      const text = this.isFull ? tookTooMuch(this.job.request.diskBytes) : failureIn(sandbox.tail);
+      throw new Error(text || errorText(cause), { cause });
+    }
+  }
+}
+
+/** Resolves with the reason if this node cannot use Buildah. */
+export async function startBuildah(deps: BuildDeps, job: Job, directory: string): Promise<Builder | string> {
+  if (job.request.dockerfile === undefined) return 'the caller is of an earlier release; repeat skein git add';
+  const programs = await findPrograms(launchedCommand);
+  if (typeof programs === 'string') return programs;
+  const { metadata } = await deps.client.get(NAMESPACES, '', job.pod.metadata.namespace);
+  const cache = new Cache(directory, metadata.uid, job.request.diskBytes);
+  for (let isKept = false; ; isKept = false) {
+    const builder = new BuildahBuilder(deps, job, programs, cache);
+    try {
+      isKept = await cache.open(launchedCommand, deps.clock.nowMs());
+      await builder.start();
+      watchDisk(deps.clock, job, directory, Infinity);
+      return builder;
+    } catch (error) {
+      await builder.close();
+      job.signal.throwIfAborted();
+      // The cache may have been the cause, and is gone now.
+      if (!isKept) return `its sandbox does not start: ${errorText(error)}`;
+    }
+  }
+}

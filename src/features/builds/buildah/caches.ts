@@ -1,0 +1,109 @@
+/**
+ * Buildah's storage: one sparse file with a file system for each namespace, so that no project reads or poisons the
+ * layers and cache mounts of another, and deleting a cache never walks a tree that a build has made. A file is renamed
+ * while it is in use, so one that a crash has left half written is never mounted again.
+ */
+import { mkdir, open, readdir, rename, rm, stat, statfs, truncate, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { runOrThrow, type Command } from '../../../platform/host/command.js';
+import { reserveOf, type Room } from '../disk-limit.js';
+
+const IN_USE = 'in-use';
+const KEEP_MS = 14 * 86_400_000;
+/** Of the disk, for all caches together. */
+const SHARE = 0.2;
+const OVERHEAD = { factor: 1.1, bytes: 32 * 2 ** 20 };
+
+export interface CacheFile {
+  readonly name: string;
+  readonly bytes: number;
+  readonly usedAtMs: number;
+}
+
+/** The caches to delete so that a build has `neededBytes`, the oldest first. `own` goes only to keep the reserve. */
+export function surplusCaches(
+  files: readonly CacheFile[],
+  room: Room,
+  { own, neededBytes, nowMs }: { readonly own: string; readonly neededBytes: number; readonly nowMs: number },
+): string[] {
+  const others = files.filter(({ name }) => name !== own).sort((a, b) => a.usedAtMs - b.usedAtMs);
+  let total = files.reduce((sum, { bytes }) => sum + bytes, 0);
+  let spare = room.bavail * room.bsize - reserveOf(room);
+  const names: string[] = [];
+  for (const { name, bytes, usedAtMs } of others) {
+    if (nowMs - usedAtMs < KEEP_MS && total <= SHARE * room.blocks * room.bsize && spare >= neededBytes) break;
+    names.push(name);
+    total -= bytes;
+    spare += bytes;
+  }
+  return spare < 0 ? [...names, own] : names;
+}
+
+async function sync(path: string): Promise<void> {
+  const file = await open(path, 'r');
+  try {
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+}
+
+function unlessMissing(error: unknown): undefined {
+  if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+}
+
+export class Cache {
+  readonly file: string;
+  /** An empty directory beside it. */
+  readonly mountPoint: string;
+  private readonly name: string;
+
+  /** `owner` is the namespace's uid, so a later namespace of the same name starts with nothing. */
+  constructor(
+    private readonly directory: string,
+    owner: string,
+    private readonly limitBytes: number,
+  ) {
+    [this.file, this.mountPoint] = [join(directory, IN_USE), join(directory, 'root')];
+    this.name = `${owner.replaceAll(/[^\w-]/g, '_')}.${limitBytes}.ext4`;
+  }
+
+  /** Resolves with whether an earlier build has filled it. */
+  async open(command: Command, nowMs: number): Promise<boolean> {
+    const { directory, name, limitBytes } = this;
+    await mkdir(this.mountPoint, { recursive: true, mode: 0o700 });
+    await rm(this.file, { force: true });
+    const room = await statfs(directory);
+    for (const one of surplusCaches(await this.list(), room, { own: name, neededBytes: limitBytes, nowMs }))
+      await rm(join(directory, one), { force: true });
+    const isKept = await rename(join(directory, name), this.file).then(() => true, unlessMissing);
+    if (isKept) await sync(directory);
+    else await this.create(command, Math.min(limitBytes, room.blocks * room.bsize));
+    return isKept === true;
+  }
+
+  /** Call it after the unmount. A cache larger than the limit is dropped, so a build always has that much room. */
+  async close(isKept: boolean): Promise<void> {
+    // Under disk pressure the kubelet deletes it.
+    const stats = await stat(this.file).catch(unlessMissing);
+    if (!isKept || !stats || stats.blocks * 512 > this.limitBytes) return rm(this.file, { force: true });
+    await sync(this.file);
+    await rename(this.file, join(this.directory, this.name));
+  }
+
+  private async create(command: Command, limitBytes: number): Promise<void> {
+    await writeFile(this.file, '', { flag: 'wx', mode: 0o600 });
+    await truncate(this.file, Math.ceil(2 * limitBytes * OVERHEAD.factor) + OVERHEAD.bytes);
+    const options = ['-q', '-F', '-m', '0', '-b', '4096', '-i', '8192', '-O', '^has_journal,^resize_inode'];
+    await runOrThrow(command, 'mkfs.ext4', [...options, this.file], { disk: this.directory });
+  }
+
+  private async list(): Promise<CacheFile[]> {
+    const files: CacheFile[] = [];
+    for (const name of (await readdir(this.directory)).filter((one) => one.endsWith('.ext4'))) {
+      const stats = await stat(join(this.directory, name)).catch(unlessMissing);
+      if (stats) files.push({ name, bytes: stats.blocks * 512, usedAtMs: stats.mtimeMs });
+    }
+    return files;
+  }
+}

@@ -1,0 +1,92 @@
+import assert from 'node:assert/strict';
+import { parseDockerfile } from '../../../../src/api/dockerfile/parse.js';
+import { failureIn } from '../../../../src/features/builds/buildah/buildah.js';
+import { surplusCaches } from '../../../../src/features/builds/buildah/caches.js';
+import { forBuildah } from '../../../../src/features/builds/buildah/dockerfile.js';
+import { inputFiles } from '../../../../src/features/builds/buildah/inputs.js';
+import { forClassic } from '../../../../src/features/builds/classic.js';
+
+const OPTIONS = { args: [], labels: [], noCache: false, pull: false, isOffline: false };
+const GIB = 2 ** 30;
+const prepared = (text: string, version = '1.43') => forBuildah(text, OPTIONS, 'linux/amd64', version);
+
+describe('a build with Buildah', () => {
+  it('names base images so that none is taken for a path, or for a stage', () => {
+    const digest = 'a'.repeat(64);
+    const { text, images } = prepared(
+      `FROM dir:x AS dir\nFROM a.test/b:1@sha256:${digest}\nCOPY --link --from=DIR a b`,
+    );
+    assert.deepEqual([...images.values()], ['docker.io/library/dir:x', `a.test/b:sha256-${digest}`]);
+    assert.match(text, /^FROM docker.io\/library\/dir:x AS dir$[^]*^COPY --from=dir a b$/m);
+    assert.throws(() => prepared('FROM oci:/etc'), /is no image/);
+    assert.match(prepared('FROM --platform=linux/arm64 dir:x').text, /arm64 library\/dir:x/);
+  });
+
+  it('makes the content of every mount count for the cache', () => {
+    const { text, mounted } = prepared(
+      'FROM a\nFROM b\nRUN --mount=dst=/c --mount=from=0,target=/d --mount=from=e,target=/e f',
+    );
+    assert.deepEqual(mounted, [{ name: 'skein-stage-0', key: 'SKEIN_STAGE_0' }]);
+    assert.match(text, /^ARG SKEIN_STAGE_0 SKEIN_IMAGES\nRUN --mount=type=bind,target=\/c,source=\. /m);
+  });
+
+  it("repeats a parent stage's arguments only for a release that loses them", () => {
+    const count = (version: string) => prepared('FROM a AS b\nARG C=1\nFROM b', version).text.split('ARG C').length - 1;
+    assert.deepEqual([count('1.39'), count('1.43')], [2, 1]);
+  });
+
+  it('keeps build arguments off command lines, and names from changing flags', () => {
+    const args = [
+      { name: 'TOKEN', value: 'one line' },
+      { name: 'TLS_KEY', value: 'two\nlines' },
+    ];
+    const filesOf = (more: object) =>
+      inputFiles(prepared('FROM a'), { ...OPTIONS, ...more }, { runtime: '/runc', imageIds: [] });
+    const [script = ''] = filesOf({ args }).map(({ content }) => (content as Buffer).toString());
+    assert.doesNotMatch(/^'buildah'.*/ms.exec(script)?.[0] ?? 'no line', /line/);
+    assert.throws(() => filesOf({ secrets: [{ name: 'a,src=/etc/passwd', value: '' }] }), /cannot be the name/);
+  });
+
+  it('reports the start and the cause of a long failure', () => {
+    const text = failureIn(`Error: of a step\nError: building at STEP "RUN ${'a\n'.repeat(300)}": exit status 3\n`);
+    assert.match(text, /^building at STEP "RUN a a.{90,100} … .*exit status 3$/);
+  });
+
+  it('deletes the caches that are old or in the way, and its own last', () => {
+    const files = ['own', 'old', 'new'].map((name, index) => ({ name, bytes: 3 * GIB, usedAtMs: index }));
+    const deleted = (free: number, size = 100, nowMs = 10) =>
+      surplusCaches(
+        files,
+        { bsize: GIB, blocks: size, bavail: free, files: 0, ffree: 0 },
+        { own: 'own', neededBytes: 10 * GIB, nowMs },
+      ).join();
+    assert.deepEqual(
+      [deleted(50), deleted(12), deleted(5), deleted(30, 40), deleted(50, 100, 15 * 86_400_000)],
+      ['', 'old', 'old,new', 'old', 'old,new'],
+    );
+    assert.deepEqual(
+      surplusCaches(
+        files.slice(0, 1),
+        { bsize: GIB, blocks: 100, bavail: 3, files: 0, ffree: 0 },
+        { own: 'own', neededBytes: 1, nowMs: 0 },
+      ),
+      ['own'],
+    );
+  });
+});
+
+describe('a build with the classic builder', () => {
+  it('is given the platform arguments, after the directives', () => {
+    const file = parseDockerfile('# escape=`\nFROM --platform=$BUILDPLATFORM a\nARG TARGETARCH\nCOPY --link `\n b c');
+    const request = { ...OPTIONS, platform: 'linux/arm64', diskBytes: 1, timeoutMs: 1 };
+    const { dockerfile, args } = forClassic(request, file, 'linux/amd64');
+    assert.equal(
+      dockerfile,
+      '# escape=`\nARG BUILDPLATFORM\nARG TARGETARCH\nFROM --platform=$BUILDPLATFORM a\nARG TARGETARCH\nCOPY b c',
+    );
+    assert.deepEqual(args.map(Object.values), [
+      ['BUILDPLATFORM', 'linux/amd64'],
+      ['TARGETARCH', 'arm64'],
+    ]);
+  });
+});
