@@ -91,6 +91,18 @@ describe('the points of a Compose project', function () {
     assert.equal(await state(), '1\nmigrated\nnew order\nstopped 2\nmigrated\n');
   });
 
+  it("lets the project's user restore an entry of its trash as a new claim", async () => {
+    const [, entry = ''] = /^(\S+) +shop\/log +Rewound/m.exec(await user('volume', 'trash', 'list')) ?? [];
+    assert.match(
+      await user('volume', 'trash', 'restore', entry, '--claim', 'earlier'),
+      /restored as the claim shop\/earlier/,
+    );
+    await user('delete', '-n', 'shop', 'pvc', 'earlier');
+    await eventually('its data is in the trash again', 60_000, async () =>
+      /shop\/earlier +ClaimDeleted/.test(await user('volume', 'trash', 'list')),
+    );
+  });
+
   it('starts a copy with the data of a point, but only where the user may', async () => {
     const copy = ['rewind', '-p', 'shop', '--undo', '--as', 'shop-then'];
     assert.match((await as(grant(), ...copy)).stderr, /forbidden/);

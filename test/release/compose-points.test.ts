@@ -117,7 +117,10 @@ describe('three databases and a bad migration', function () {
     });
   async function order(): Promise<void> {
     const text = `create table if not exists orders (id int); insert into orders values (${++rows})`;
-    for (const one of DATABASES) assert.equal((await sql(one, text)).stderr, '');
+    for (const one of DATABASES) {
+      const { code, stderr } = await sql(one, text);
+      assert.equal(code, 0, stderr);
+    }
   }
   const version = async () => (await kubectl('exec', 'lite-0', '--', 'printenv', 'VERSION')).trim();
   const writerOf = async (pod: string) =>
@@ -147,7 +150,7 @@ describe('three databases and a bad migration', function () {
     await have('dropped');
     // A second attempt does not make the damaged data the one to return to.
     assert.equal((await update('broken', '--no-rollback')).code, 1);
-    console.log(await skein('rollback', '-p', 'shop', '--data', '--yes'));
+    await skein('rollback', '-p', 'shop', '--data', '--yes');
     await have(rows);
     assert.equal(await version(), '1');
   });

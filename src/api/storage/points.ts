@@ -98,9 +98,8 @@ export interface PointSettings {
 }
 
 export const DEFAULT_POINTS: PointSettings = { updates: 3, scheduled: 9, keepMs: 86_400_000 };
-export const MAX_POINTS = { updates: 10, scheduled: 30 } as const;
+export const MAX_POINTS: PointSettings = { updates: 10, scheduled: 30, keepMs: 90 * 86_400_000 };
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-const MAX_KEEP_MS = 90 * 86_400_000;
 
 export type PointChoice =
   | { readonly type: 'on'; readonly settings: PointSettings }
@@ -114,7 +113,7 @@ export function parsePoints(text: string): PointChoice {
   for (const part of text === 'true' ? [] : text.split(',', 4)) {
     const [, key, digits, unit = ''] = /^(updates|scheduled|keep)=(\d{1,6})([smhd]?)$/.exec(part.trim()) ?? [];
     const value = Number(digits) * (UNIT_MS[unit] ?? 1);
-    if (key === 'keep' && unit !== '' && value > 0 && value <= MAX_KEEP_MS) settings.keepMs = value;
+    if (key === 'keep' && unit !== '' && value > 0 && value <= MAX_POINTS.keepMs) settings.keepMs = value;
     else if ((key === 'updates' || key === 'scheduled') && unit === '' && value <= MAX_POINTS[key])
       settings[key] = value;
     else {

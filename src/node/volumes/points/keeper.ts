@@ -4,7 +4,7 @@
  */
 import { classOfVolume, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import { PROJECT_LABEL } from '../../../api/skein/compose-labels.js';
-import { DEFAULT_POINTS, pointsOf, type PointChoice } from '../../../api/storage/points.js';
+import { DEFAULT_POINTS, MAX_POINTS, pointsOf, type PointChoice } from '../../../api/storage/points.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
 import type { Cancel, Clock } from '../../../base/clock.js';
@@ -170,7 +170,9 @@ export class PointKeeper implements Service {
       ({ cause, owner }) =>
         choice && object && (owner !== ownerOf(object) || (choice.type === 'off' && cause !== 'rewind')),
     );
-    const settings = choice?.type === 'on' ? choice.settings : DEFAULT_POINTS;
+    // Nothing goes on a guess about the settings of a claim that exists, but is not known here.
+    const unknown = !choice && object?.status?.phase === 'Bound' ? MAX_POINTS : DEFAULT_POINTS;
+    const settings = choice?.type === 'on' ? choice.settings : unknown;
     const expired = new Set([...unwanted, ...expiredOf(own, settings, clock.nowMs())]);
     // A rewind may be about to use one.
     if (expired.size > 0)
