@@ -239,7 +239,7 @@ export class ResourceHandler {
       ...(result.continueToken === undefined ? {} : { continue: result.continueToken }),
       ...(result.remaining === undefined ? {} : { remainingItemCount: result.remaining }),
     };
-    return sendList(call, { metadata, items: result.items }, shown, this.deps.clock.nowMs());
+    return sendList(call, { metadata, items: result.items }, shown, this.deps.clock);
   }
 
   private async watch(call: ResourceRequest): Promise<void> {
@@ -314,7 +314,7 @@ export class ResourceHandler {
     if (verb === 'deletecollection' && failure.kind === info.listKind) {
       // A watch from the list's version sees the deletions.
       const list = { ...(reply.body as unknown as ListedObjects), metadata: { resourceVersion: String(before) } };
-      return sendList(call, list, shown, this.deps.clock.nowMs(), warnings);
+      return sendList(call, list, shown, this.deps.clock, warnings);
     }
     const stored = reply.body as KubeObject;
     const object = info.view?.remote ? await this.inVersion(info, stored) : stored;

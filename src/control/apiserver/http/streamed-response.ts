@@ -5,12 +5,23 @@
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { constants, createGzip } from 'node:zlib';
+import type { Clock } from '../../../base/clock.js';
+import { pauses } from './pauses.js';
 import { bodyOf, isGone } from './exchange.js';
 import { observerOf } from './exchange-observer.js';
 import { acceptsGzip, answerHeaders, GZIP_FROM_BYTES, sendBytes, type SendOptions } from './response.js';
 import type { ApiRequest, ApiResponse } from './messages.js';
 
 const FAST = { level: constants.Z_BEST_SPEED };
+
+/** Gives the event loop a turn whenever a slice of time is used up: a reader that keeps up would never cause one. */
+async function* paced(pieces: Iterable<Buffer>, clock: Pick<Clock, 'monotonicMs' | 'timer'>): AsyncGenerator<Buffer> {
+  const pause = pauses(clock);
+  for (const piece of pieces) {
+    if (piece.length > 0) yield piece;
+    await pause();
+  }
+}
 
 /**
  * Sends a response in pieces; a short one is sent whole, with its length. Resolves when the response has begun; a later
@@ -21,15 +32,15 @@ export async function sendLong(
   response: ApiResponse,
   code: number,
   pieces: Iterable<Buffer>,
-  options: SendOptions,
+  options: SendOptions & { readonly clock: Clock },
 ): Promise<void> {
   const first: Buffer[] = [];
   let bytes = 0;
-  const rest = pieces[Symbol.iterator]();
+  const rest = paced(pieces, options.clock);
   // Whoever records whole answers, or asks only for their length, needs all of it.
   const whole = request.method === 'HEAD' || observerOf(request)?.answer !== undefined;
-  let next = rest.next();
-  for (; next.done !== true && (whole || bytes < GZIP_FROM_BYTES); next = rest.next()) {
+  let next = await rest.next();
+  for (; next.done !== true && (whole || bytes < GZIP_FROM_BYTES); next = await rest.next()) {
     first.push(next.value);
     bytes += next.value.length;
   }
@@ -41,10 +52,10 @@ export async function sendLong(
     ...(gzip ? { 'Content-Encoding': 'gzip', Vary: 'Accept-Encoding' } : {}),
   });
   const begun = next.value;
-  function* all(): Generator<Buffer> {
+  async function* all(): AsyncGenerator<Buffer> {
     yield* first.splice(0);
     yield begun;
-    yield* { [Symbol.iterator]: () => rest };
+    yield* rest;
   }
   // One piece is read ahead, so the reader sets the pace. The request counts as finished, so a slow reader does not
   // block others.

@@ -2,6 +2,8 @@
  * The beginning of a watch that is too long to be sent at once. Its frames are encoded as the reader takes them, so the
  * initial state of a large collection costs no more memory than a list of it.
  */
+import type { Clock } from '../../../base/clock.js';
+import { pauses } from './pauses.js';
 import { bodyOf, isGone, keepsPieces } from './exchange.js';
 import type { ApiResponse } from './messages.js';
 
@@ -21,6 +23,7 @@ export class WatchBacklog {
   constructor(
     private readonly response: ApiResponse,
     private readonly limitBytes: number,
+    private readonly clock: Clock,
   ) {}
 
   /** `bytes` is the memory that the wait costs. Past the limit the reader is cut off. */
@@ -34,12 +37,18 @@ export class WatchBacklog {
   send(onEmpty: () => void): void {
     const { response } = this;
     const body = bodyOf(response);
+    const pause = pauses(this.clock);
+    const written = () => {
+      const paused = pause();
+      if (paused) void paused.then(step);
+      else step();
+    };
     const step = () => {
       if (isGone(response)) return;
       try {
         const piece = this.nextPiece();
         if (piece.length === 0) onEmpty();
-        else body.write(piece, step);
+        else body.write(piece, written);
       } catch (error) {
         response.destroy(error as Error);
       }

@@ -189,10 +189,13 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
       return;
     }
     const nowMs = this.deps.clock.nowMs();
-    const table = tableFor(info, [object], { metaVersion: shown.metaVersion, includeObject, nowMs });
     // Only the first event of a table watch describes the columns.
-    this.line(type, this.firstTable ? table : { ...table, columnDefinitions: null });
+    const columns = this.firstTable ? {} : { columnDefinitions: null };
     this.firstTable = false;
+    this.write(object, () => {
+      const table = tableFor(info, [object], { metaVersion: shown.metaVersion, includeObject, nowMs });
+      return watchOf(shown).frame(type, { ...table, ...columns });
+    });
   }
 
   initialEnd(revision: Revision): void {
@@ -253,7 +256,8 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
     if (this.phase === 'initial') {
       this.response.write(bytes);
       this.initialBytes += bytes.length;
-      if (this.initialBytes > AT_ONCE_BYTES) this.backlog = new WatchBacklog(this.response, this.limits.bufferBytes);
+      if (this.initialBytes > AT_ONCE_BYTES)
+        this.backlog = new WatchBacklog(this.response, this.limits.bufferBytes, this.deps.clock);
     } else if (this.phase === 'shared') this.send([bytes]);
     else {
       this.pending.push(bytes);

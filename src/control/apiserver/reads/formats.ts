@@ -9,14 +9,14 @@ import { yaml } from '../../../base/yaml.js';
 const toYaml = (value: object) =>
   Buffer.from(yaml().stringify(value, { aliasDuplicateObjects: false, compat: 'yaml-1.1' }));
 
-function* yamlList(head: object, items: Iterable<object>): Generator<Buffer> {
+function* yamlList(head: object, items: Iterable<object>, field = 'items'): Generator<Buffer> {
   yield toYaml(head);
   let isFirst = true;
   for (const item of items) {
-    yield toYaml({ items: [withZeroValues(item)] }).subarray(isFirst ? 0 : 'items:\n'.length);
+    yield toYaml({ [field]: [withZeroValues(item)] }).subarray(isFirst ? 0 : `${field}:\n`.length);
     isFirst = false;
   }
-  if (isFirst) yield toYaml({ items: [] });
+  if (isFirst) yield toYaml({ [field]: [] });
 }
 
 export type Format = 'json' | 'yaml' | 'protobuf';
@@ -25,8 +25,8 @@ export interface Encoding {
   readonly contentType: string;
   /** One object with its `apiVersion` and `kind`. */
   readonly object: (object: object) => Buffer;
-  /** A list from its head (without `items`) and its items, in pieces that are made as they are taken. */
-  readonly list: (head: object, items: Iterable<object>) => Iterable<Buffer>;
+  /** A list from its head and the items of its `field`, in pieces that are made as they are taken, and may be empty. */
+  readonly list: (head: object, items: Iterable<object>, field?: 'rows') => Iterable<Buffer>;
   /** Events one after another; undefined for a format that has no streams. */
   readonly watch:
     { readonly contentType: string; readonly frame: (type: string, object: object) => Buffer } | undefined;

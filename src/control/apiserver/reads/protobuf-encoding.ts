@@ -33,21 +33,26 @@ export function encodeObject(object: object): Buffer {
 
 /** Bytes of a list that are sent in one go. */
 const PIECE_BYTES = 64 * 1024;
+const PAUSE = Buffer.alloc(0);
 
 /**
  * Encodes a list piece by piece from its head (without `items`) and its items' messages: every list is its metadata,
  * then its items. It begins with its length, so all messages are encoded first. Those beyond a list's share of memory
- * are encoded again when they are sent.
+ * are encoded again when they are sent. Empty pieces meanwhile let the caller pause.
  */
 export function* encodeList(head: Typed, items: Iterable<object>): Generator<Buffer> {
   const first = newMessageOf(head);
   const parts: (Buffer | (() => Buffer))[] = [first];
   let size = first.length;
+  let pausedAt = 0;
   for (const item of items) {
     const message = recent.known('', item) ?? newMessageOf(item);
     const tag = delimited(2, message.length);
     size += tag.length + message.length;
     parts.push(tag, size <= shareOf('each_list') ? message : () => newMessageOf(item));
+    if (size - pausedAt < PIECE_BYTES) continue;
+    pausedAt = size;
+    yield PAUSE;
   }
   let piece = [envelopeHead(head.apiVersion ?? '', head.kind ?? '', size)];
   let bytes = 0;

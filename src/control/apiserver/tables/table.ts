@@ -68,22 +68,26 @@ function cellOf(column: Column, object: KubeObject, nowMs: number): Cell {
   }
 }
 
-export function tableFor(info: ResourceInfo, objects: readonly KubeObject[], options: TableOptions) {
+/** The rows are made as they are taken. */
+export function* rowsFor(info: ResourceInfo, objects: readonly KubeObject[], options: TableOptions) {
   const columns = columnsFor(info);
   const named = hasNameColumn(info);
-  const rows = objects.map((object) => {
+  for (const object of objects) {
     const cells: Cell[] = named ? [nameOf(info, object)] : [];
     // A bookmark's object has nothing to show.
     const bare = object.metadata.name === undefined;
     for (const column of columns) cells.push(bare ? '' : cellOf(column, object, options.nowMs));
-    return { cells, ...embedded(object, options) };
-  });
+    yield { cells, ...embedded(object, options) };
+  }
+}
+
+export function tableFor(info: ResourceInfo, objects: readonly KubeObject[], options: TableOptions) {
   const only = objects.length === 1 ? objects[0]?.metadata.resourceVersion : undefined;
   return {
     kind: 'Table',
     apiVersion: `meta.k8s.io/${options.metaVersion}`,
     metadata: only === undefined ? {} : { resourceVersion: only },
-    columnDefinitions: [...(named ? [NAME] : []), ...columns.map(definitionOf)],
-    rows,
+    columnDefinitions: [...(hasNameColumn(info) ? [NAME] : []), ...columnsFor(info).map(definitionOf)],
+    rows: [...rowsFor(info, objects, options)],
   };
 }
