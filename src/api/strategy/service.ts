@@ -108,4 +108,6 @@ export function prepareServiceForUpdate(service: Service, old: Service): void {
   normalizeClusterIps(service.spec, old.spec);
   dropTypeDependent(service.spec, old.spec);
   keepAllocated(service.spec, old.spec);
+  if (old.spec.type === 'LoadBalancer' && service.spec.type !== 'LoadBalancer')
+    service.status = { ...service.status, loadBalancer: {} };
 }

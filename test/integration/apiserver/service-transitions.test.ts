@@ -37,7 +37,10 @@ describe('changes of a Service over HTTP', function () {
     assert.equal(balanced.ports?.[0]?.nodePort, port.nodePort);
     assert.ok(balanced.healthCheckNodePort);
     assert.equal(balanced.allocateLoadBalancerNodePorts, true);
+    const status = { loadBalancer: { ingress: [{ ip: '192.0.2.9' }] } };
+    await cluster.client.patch(SERVICES, 'default', 'web', 'merge', { status }, { subresource: 'status' });
     const plain = await patch('web', { type: 'ClusterIP' });
+    assert.deepEqual((await cluster.client.get(SERVICES, 'default', 'web')).status, { loadBalancer: {} });
     assert.deepEqual(
       [
         plain.ports?.[0]?.nodePort,
