@@ -2,6 +2,7 @@
 import { ownValue } from '../../../base/own-value.js';
 import type { DeepReadonly, Stored } from '../../../api/object.js';
 import { parseQuantity } from '../../../api/quantity.js';
+import { podRequests } from '../../../api/quota/pod-resources.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { MetricsError, type PodMetrics } from './metrics-reader.js';
 
@@ -63,7 +64,7 @@ function isStarting(
   return condition.status === 'False' && startedMs + initialReadinessMs > changedMs;
 }
 
-/** What pods ask for, in thousandths, by name: all that runs in them for good, or one container. */
+/** What pods ask for, in thousandths, by name: the pod's own request, all that runs in it, or one container. */
 export function requestsOf(
   pods: readonly Stored<ReadonlyPod>[],
   container: string,
@@ -71,6 +72,11 @@ export function requestsOf(
 ): ReadonlyMap<string, number> {
   return new Map(
     pods.map(({ metadata: { name }, spec }) => {
+      if (container === '' && Object.keys(spec?.resources?.requests ?? {}).length > 0) {
+        const request = podRequests(spec).get(resource);
+        if (request === undefined) throw new MetricsError(`missing pod-level request for ${resource} in Pod ${name}`);
+        return [name, request.milliValue];
+      }
       const sidecars = (spec?.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === 'Always');
       const counted = [...(spec?.containers ?? []), ...sidecars].filter(
         (one) => container === '' || one.name === container,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { MetricSpec } from '../../../../../src/api/types/autoscaling-v2.js';
 import { goDurationMs, MetricsReader } from '../../../../../src/control/controllers/podautoscaler/metrics-reader.js';
-import { groupPods } from '../../../../../src/control/controllers/podautoscaler/pod-groups.js';
+import { groupPods, requestsOf } from '../../../../../src/control/controllers/podautoscaler/pod-groups.js';
 import { type Workload, Proposals } from '../../../../../src/control/controllers/podautoscaler/proposals.js';
 import { FakeMetrics, iso, NOW, podOf, type PodState } from './fixtures.js';
 
@@ -420,6 +420,24 @@ describe('pods of an autoscaled workload', () => {
     assert.deepEqual(
       ['15.000s', '1m30s', '1h0m0.5s', '250ms', ''].map(goDurationMs),
       [15_000, 90_000, 3_600_500, 250, 0],
+    );
+  });
+});
+
+describe('the requests of an autoscaled pod', () => {
+  const pod = podOf('p', { request: 100 });
+  const asking = (requests: Record<string, string>, containers = pod.spec?.containers ?? []) => [
+    { ...pod, spec: { containers, resources: { requests } } },
+  ];
+
+  it('are those of the pod itself if it has any, unless a container is named', () => {
+    assert.equal(requestsOf(asking({ cpu: '500m' }, [{ name: 'app' }]), '', 'cpu').get('p'), 500);
+    assert.equal(requestsOf(asking({ cpu: '500m' }), '', 'cpu').get('p'), 500);
+    assert.equal(requestsOf(asking({ cpu: '500m' }), 'app', 'cpu').get('p'), 100);
+    assert.equal(requestsOf(asking({ memory: '1Gi' }), '', 'cpu').get('p'), 100);
+    assert.throws(
+      () => requestsOf(asking({ memory: '1Gi' }, [{ name: 'app' }]), '', 'cpu'),
+      /missing pod-level request/,
     );
   });
 });
