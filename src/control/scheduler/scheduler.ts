@@ -276,6 +276,7 @@ class Scheduler implements Service {
       return;
     }
     this.devices.begin(info);
+    if (this.devices.isGated) return this.queue.refuse(entry, new Set([this.devices.filter.name]));
     const placement = this.placer.place(info);
     this.metrics.decided(placement.ok ? 'scheduled' : 'unschedulable', (clock.monotonicMs() - began) / 1000);
     if (placement.ok) {

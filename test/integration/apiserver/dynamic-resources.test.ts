@@ -125,7 +125,10 @@ describe('dynamic resource allocation', function () {
   it('keeps a shared claim until its last pod is gone', async () => {
     await publish('a', { name: 'x' });
     await Promise.all(['p', 'q', 'r'].map((name) => createPod(name, { resourceClaimName: 'shared' })));
-    await waits('p', 'could not find ResourceClaim "default/shared"');
+    // The queue is in order of arrival, so the scheduler has passed the others when it binds this one.
+    await createPod('plain');
+    await nodeOf('plain');
+    for (const name of ['p', 'q', 'r']) assert.equal((await pod(name)).status?.conditions, undefined);
     await create(RESOURCECLAIMS, 'shared', { spec: ONE });
     for (const name of ['p', 'q', 'r']) assert.equal(await nodeOf(name), 'a');
     await createPod('direct', { resourceClaimName: 'shared' }, { nodeName: 'a' });

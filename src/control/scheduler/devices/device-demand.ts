@@ -30,6 +30,8 @@ export class DeviceDemand {
   readonly obstacles = new Set<ResourceClaim>();
   /** Why no node can help. The search of one node may find this out. */
   barred: string | undefined;
+  /** One of its claims is not there to be used yet. Kubernetes does not try such a pod, and writes nothing to it. */
+  isGated = false;
   private readonly offers = new Map<NodeInfo, NodeOffer>();
   private readonly context: AllocationContext;
 
@@ -71,12 +73,14 @@ export class DeviceDemand {
     const seen = new Set<string>();
     for (const { reference, name, isGenerated } of claimNamesOf(pod)) {
       if (reference === '') continue;
+      this.isGated = true;
       if (name === undefined) return `pod "${this.info.key}": ResourceClaim not created yet`;
       const claim = this.view.claims.get(namespace, name);
       if (!claim) return `could not find ResourceClaim "${namespace}/${name}"`;
       if (claim.metadata.deletionTimestamp) return `resourceclaim "${name}" is being deleted`;
       const foreign = isGenerated ? foreignClaimText(pod, claim) : undefined;
       if (foreign) return foreign;
+      this.isGated = false;
       if (seen.has(name)) continue;
       seen.add(name);
       const isFull = (claim.status?.reservedFor ?? []).length >= MAX_RESERVATIONS;

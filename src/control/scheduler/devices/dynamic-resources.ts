@@ -115,6 +115,10 @@ export class DynamicResources {
     };
   }
 
+  get isGated(): boolean {
+    return this.demand?.isGated === true;
+  }
+
   /** The decided pod fits nowhere: allocations that only it has, and that are in its way, are given back. */
   refused(): Promise<void> | undefined {
     const { demand, binder } = this;
