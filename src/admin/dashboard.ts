@@ -7,7 +7,9 @@ import { readFile } from 'node:fs/promises';
 import { extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ApiError, notFoundPath } from '../api/errors.js';
-import { clusterNameOf } from '../api/skein/cluster-name.js';
+import { clusterNameOf, GIVEN_NAME } from '../api/skein/cluster-name.js';
+import type { ConfigMap } from '../api/types/core-v1.js';
+import type { ObjectReader } from '../store/object-store.js';
 import type { MembershipView } from '../p2p/membership-view.js';
 import { attributesOf } from '../cluster/liveness.js';
 import type { ApiRequest, ApiResponse } from '../control/apiserver/http/messages.js';
@@ -42,7 +44,7 @@ export interface DashboardPeer {
 export interface DashboardDeps {
   readonly self: string;
   /** The cluster's name. */
-  readonly cluster?: string;
+  cluster?(): string;
   /** All known peers, including unreachable ones. */
   peers(): readonly DashboardPeer[];
   /** Where the files may be; the first folder that has them counts. */
@@ -108,7 +110,7 @@ export class Dashboard {
 
   private answerPeers(response: ApiResponse): void {
     const { deps } = this;
-    const body = JSON.stringify({ self: deps.self, cluster: deps.cluster, peers: deps.peers() });
+    const body = JSON.stringify({ self: deps.self, cluster: deps.cluster?.(), peers: deps.peers() });
     response.writeHead(200, { 'Content-Type': 'application/json', 'Cache-Control': 'no-store' }).end(body);
   }
 
@@ -152,9 +154,16 @@ export class Dashboard {
   }
 }
 
-export const dashboardOf = (clusterId: string, membership: MembershipView): Dashboard =>
+const MAX_NAME_LENGTH = 63;
+
+function givenNameIn(store: ObjectReader): string | undefined {
+  const found: ConfigMap | undefined = store.get({ group: '', resource: 'configmaps', ...GIVEN_NAME });
+  return found?.data?.['name']?.slice(0, MAX_NAME_LENGTH);
+}
+
+export const dashboardOf = (clusterId: string, membership: MembershipView, store: ObjectReader): Dashboard =>
   new Dashboard({
     self: membership.self.name,
-    cluster: clusterNameOf(clusterId),
+    cluster: () => givenNameIn(store) || clusterNameOf(clusterId),
     peers: () => dashboardPeers(membership),
   });

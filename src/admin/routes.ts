@@ -1,5 +1,6 @@
 /** The table of skein's own routes on the API port. Each declares its authorization, body limit and deadline. */
 import type { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import { PROBLEMS_PATH, type Problem } from '../api/problems/problem.js';
 import { CONFLICTS_PATH } from '../api/skein/conflicts.js';
 import { rfc3339 } from '../base/clock.js';
@@ -12,6 +13,7 @@ import { sendBytes } from '../control/apiserver/http/response.js';
 import type { PathExtension, Route, RouteCall } from '../control/apiserver/http/routes.js';
 import type { Sessions } from '../security/authn/sessions.js';
 import { CA_PATH, JOIN_PATH, MAX_JOIN_BODY_BYTES, WITNESS_PATH } from '../security/ca/join-protocol.js';
+import { bodyOf } from '../control/apiserver/http/exchange.js';
 import type { JoinAnswer } from '../security/ca/join-server.js';
 import { describeChaos, startChaos, type ChaosDeps } from './chaos.js';
 import { answerConflicts, conflictsTarget, type ConflictsDeps } from './conflicts-endpoint.js';
@@ -258,6 +260,28 @@ function transferRoutes(deps: AdminDeps): Route[] {
       deadlineMs: HOUR,
       isTransfer: true,
       serve: (call) => deps.forwarder.forward(call),
+    },
+    {
+      methods: ['GET'],
+      path: `${ADMIN_ROOT}release/*`,
+      access: 'path',
+      body: 'none',
+      deadlineMs: HOUR,
+      isTransfer: true,
+      async serve({ rest, response, advance }) {
+        const archive = await deps.upgrades.programOf(rest);
+        response.writeHead(200, { 'Content-Type': 'application/gzip' });
+        await pipeline(
+          archive,
+          async function* (parts: AsyncIterable<Buffer>) {
+            for await (const part of parts) {
+              advance?.(part.length);
+              yield part;
+            }
+          },
+          bodyOf(response),
+        );
+      },
     },
     {
       methods: ['POST'],

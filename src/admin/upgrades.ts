@@ -4,13 +4,14 @@
  */
 import { createHash } from 'node:crypto';
 import { createReadStream, createWriteStream, existsSync } from 'node:fs';
-import { mkdir, rename, rm } from 'node:fs/promises';
+import { mkdir, open, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { badRequest, conflict, tooLarge } from '../api/errors.js';
 import { systemCommand, type Command } from '../platform/host/command.js';
 import { HOME } from '../installation/layout.js';
+import { OWN_ROOT, pack, shipsNode } from '../installation/program.js';
 import { stageArchive, switchTo, upgradeState, type UpgradeState } from '../installation/upgrade.js';
 import { NodeCallError, type NodeCalls, type NodeHandlers } from '../client/node-calls/calls.js';
 import { errorText } from '../base/log.js';
@@ -70,6 +71,15 @@ export class Upgrades {
     }
   }
 
+  /** An archive of the program that a node runs. */
+  async programOf(node: string): Promise<Readable> {
+    try {
+      return (await this.deps.calls.call(node, 'releases.pack', {})).content;
+    } catch (error) {
+      throw badRequest(errorText(error));
+    }
+  }
+
   private async save(source: Readable, hash: string, file: string): Promise<void> {
     // Only the newest archive is kept, for the peers that upgrade after this one.
     await rm(join(HOME, 'archives'), { recursive: true, force: true });
@@ -102,8 +112,25 @@ export class Upgrades {
   }
 }
 
-/** Gives other nodes the archive that this one has. */
+let isPacking = false;
+
+/** The archive's file is gone when the result closes. */
+async function packOwnProgram(): Promise<{ content: Readable }> {
+  if (!shipsNode(OWN_ROOT)) throw new NodeCallError(404, 'it uses the Node.js of its machine');
+  if (isPacking) throw new NodeCallError(429, 'it is packing its program for another machine');
+  isPacking = true;
+  const file = join(HOME, 'program.tar.gz');
+  try {
+    await pack(systemCommand, OWN_ROOT, true, file);
+    return { content: (await open(file)).createReadStream() };
+  } finally {
+    await rm(file, { force: true }).finally(() => (isPacking = false));
+  }
+}
+
+/** Gives other nodes the archive that this one has, or its program. */
 export const releaseHandlers: NodeHandlers = {
+  'releases.pack': packOwnProgram,
   'releases.read': ({ sha256 }) =>
     existsSync(archivePath(sha256))
       ? Promise.resolve({ content: createReadStream(archivePath(sha256)) })

@@ -77,7 +77,7 @@ function adminDeps(peer: Peer, features: PeerFeatures): Omit<AdminDeps, 'importI
     }),
     sessions,
     oidc,
-    dashboard: dashboardOf(peer.identity.clusterId, membership),
+    dashboard: dashboardOf(peer.identity.clusterId, membership, replica),
     chaos: {
       ...base,
       enabled: config.chaos,

@@ -1,7 +1,7 @@
 /** Builds of skein on this machine: copied whole beside each other, so that one can be gone back to. */
-import { existsSync } from 'node:fs';
+import { existsSync, lstatSync } from 'node:fs';
 import { chmod, cp, mkdir, readdir, readFile, realpath, rename, rm, symlink } from 'node:fs/promises';
-import { basename, join } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { runOrThrow, type Command } from '../platform/host/command.js';
 import { BUILDS, CURRENT, HOME } from './layout.js';
@@ -25,7 +25,7 @@ export async function buildOf(root: string): Promise<string> {
   return `${(JSON.parse(about) as { version: string }).version}-${id.trim()}`;
 }
 
-export const PARTS = ['bundle', 'config', 'packaging', 'package.json', 'LICENSE', 'NOTICE'];
+const PARTS = ['bundle', 'config', 'packaging', 'package.json', 'LICENSE', 'NOTICE'];
 
 /**
  * Copies a program into its place; returns its folder. One without a Node.js of its own uses that of `fallbackNode`.
@@ -51,6 +51,19 @@ export async function placeBuild(root: string, fallbackNode: string): Promise<st
   }
   await rename(part, place);
   return place;
+}
+
+/** Whether the program has a Node.js of its own, and no link to that of its machine. */
+export const shipsNode = (root: string): boolean =>
+  lstatSync(join(root, 'bin/node'), { throwIfNoEntry: false })?.isFile() === true;
+
+/** Writes an archive of a program that {@link unpack} reads. */
+export async function pack(command: Command, root: string, withNode: boolean, archive: string): Promise<void> {
+  await buildOf(root);
+  const top = resolve(root);
+  const parts = [...PARTS, ...(withNode ? ['bin/node'] : [])].filter((part) => existsSync(join(top, part)));
+  const members = parts.map((part) => `${basename(top)}/${part}`);
+  await runOrThrow(command, 'tar', ['-czhf', archive, '-C', dirname(top), ...members], { timeoutMs: 600_000 });
 }
 
 /** Unpacks an archive of a release or of `npm pack` into a folder that must not exist. */

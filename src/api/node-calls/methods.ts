@@ -230,6 +230,15 @@ export const NODE_METHODS = {
     deadline: { silenceMs: MINUTE },
   },
 
+  /** Sends the program that this node runs as an archive, with its Node.js, for a new machine. */
+  'releases.pack': {
+    callers: { verb: 'get', resource: 'archives' },
+    route: 'GET /skein/program',
+    parameters: {},
+    result: { stream: BYTES },
+    deadline: { firstByteMs: 10 * MINUTE, silenceMs: MINUTE },
+  },
+
   /**
    * Succeeds once a new pod is in the node's packet filter. The handler checks that a worker announces only its own
    * pods.

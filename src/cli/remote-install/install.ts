@@ -9,7 +9,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { parsePeers, PEERS_HEADER } from '../../api/skein/client-failover.js';
-import { clusterNameOf } from '../../api/skein/cluster-name.js';
+import { isAlreadyExists } from '../../api/errors.js';
+import { CONFIGMAPS } from '../../api/resource.js';
+import { clusterNameOf, GIVEN_NAME } from '../../api/skein/cluster-name.js';
 import { parseYaml } from '../../base/yaml.js';
 import type { HttpClient } from '../../client/http-client.js';
 import { HttpConnection } from '../../client/http-connection.js';
@@ -59,7 +61,7 @@ export async function installOverSsh(request: RemoteInstall, context: CliContext
     const ssh = new Ssh(request.destination, folder, context);
     cleanUps.push(() => ssh.close());
     const { arch, asRoot, directory, hasTerminal } = await probe(ssh, context, cleanUps);
-    const release = await releaseFor(arch, request.releases, folder, context);
+    const release = await releaseFor({ arch, named: request.releases, folder, client: joined?.client }, context);
     progress(context)(`sending skein for ${arch} to ${ssh.destination}`);
     await ssh.read(STORE, [`${directory}/release`], createReadStream(release));
     if (joined) {
@@ -150,10 +152,22 @@ async function addContext(text: string, { clusterName, destination }: RemoteInst
   // The first file decides which context is the current one.
   const [file = ''] = kubeconfigPlaces(undefined, context);
   await changeKubeconfig(file, (content) => withAdministrator(content, admin, clusterName));
+  if (clusterName !== undefined) await nameCluster(clusterName, file, context);
   const name = clusterName ?? String(admin['current-context']);
   context.stdout.write(`${destination} is a peer of the cluster ${name}, which is now the current context of ${file}.
 
   skein up                      deploy a Compose project
   skein install --ssh MACHINE   add a machine
 `);
+}
+
+/** A cluster that has a name keeps it. */
+async function nameCluster(name: string, kubeconfig: string, context: CliContext): Promise<void> {
+  try {
+    const { client } = await connect({ context: name, kubeconfig }, context);
+    await client.create(CONFIGMAPS, { metadata: GIVEN_NAME, data: { name } });
+  } catch (error) {
+    if (!isAlreadyExists(error))
+      context.stderr.write(`Warning: the dashboard will not show that name: ${describeFailure(error).text}\n`);
+  }
 }

@@ -30,7 +30,7 @@ const handlers = Object.fromEntries(
   METHOD_NAMES.map((name) => [name, () => Promise.reject(new NodeCallError(REACHED, 'the handler was reached'))]),
 );
 
-const OF_ANY_WORKER: readonly MethodName[] = ['kubelet.health', 'releases.read', 'policy.announce'];
+const OF_ANY_WORKER: readonly MethodName[] = ['kubelet.health', 'releases.read', 'releases.pack', 'policy.announce'];
 const ALL_BUT_ADMINISTRATION = METHOD_NAMES.filter((name) => !name.startsWith('worker.'));
 
 describe('the callers of node methods', function () {

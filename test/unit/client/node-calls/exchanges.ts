@@ -123,6 +123,7 @@ export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
     request: { line: `GET /skein/archives/${SHA256}` },
     ...streams('archive'),
   },
+  'releases.pack': { parameters: {}, request: { line: 'GET /skein/program' }, ...streams('archive') },
   'policy.announce': {
     parameters: { pod: { uid: 'u', namespace: 'shop', name: 'web' }, addresses: ['10.244.1.2'] },
     request: {
