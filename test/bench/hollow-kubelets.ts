@@ -125,7 +125,7 @@ async function startNode(
     taken.set(sandboxId, host);
     return Promise.resolve([`${subnet}.${host}`]);
   };
-  const network = { reserve, attach: reserve, detach: () => Promise.resolve() };
+  const network = { reserve, attach: reserve, handOver: () => Promise.resolve(), detach: () => Promise.resolve() };
   const runtime = new FakeRuntime(
     { clock: base.clock, random, network },
     { programs: shellProgram, latencyMs: LATENCY, images: ['app:1'] },

@@ -25,6 +25,7 @@ import { hollowPods } from './hollow-pods.js';
 
 const TOGETHER = 8;
 const NO_NETWORK = {
+  handOver: () => Promise.resolve(),
   reserve: () => Promise.resolve([]),
   attach: () => Promise.resolve([]),
   detach: () => Promise.resolve(),

@@ -20,6 +20,8 @@ import { DockerImages } from '../../src/node/runtime/docker/images.js';
 export interface DockerHost {
   /** `unix://…`, as `--docker-host` takes it. */
   readonly dockerHost: string;
+  /** The last lines of its log, if it was started here. */
+  readonly logEnd?: () => Promise<string>;
   /** Stops the engine when it was started here, and removes its directories. */
   stop(): Promise<void>;
 }
@@ -74,13 +76,19 @@ export async function startDockerd(options: DockerdOptions): Promise<DockerHost>
   ];
   const child = spawn(command[0] ?? 'dockerd', argv, { stdio: ['ignore', log.fd, log.fd], detached: true });
   await log.close();
-  const host = { dockerHost, stop: () => stopDockerd(child, directory) };
+  const logEnd = async () =>
+    (await readFile(join(directory, 'dockerd.log'), 'utf8').catch(() => ''))
+      .trimEnd()
+      .split('\n')
+      .slice(-20)
+      .join('\n');
+  const host = { dockerHost, logEnd, stop: () => stopDockerd(child, directory) };
   const deadline = systemClock.monotonicMs() + (options.startTimeoutMs ?? 30_000);
   while (!(await answers(dockerHost))) {
     if (child.exitCode !== null || systemClock.monotonicMs() > deadline) {
-      const text = await readFile(join(directory, 'dockerd.log'), 'utf8').catch(() => '');
+      const text = await logEnd();
       await host.stop();
-      throw new Error(`dockerd did not start: ${text.trimEnd().split('\n').slice(-5).join('\n')}`);
+      throw new Error(`dockerd did not start: ${text}`);
     }
     await systemClock.sleep(POLL_MS);
   }

@@ -112,6 +112,11 @@ function podNetwork(number: number): PodNetwork {
   return {
     reserve,
     attach: reserve,
+    handOver(from, to) {
+      const host = taken.get(from);
+      if (host !== undefined) taken.set(to, host);
+      return this.detach(from);
+    },
     detach(sandboxId) {
       taken.delete(sandboxId);
       return Promise.resolve();

@@ -5,7 +5,7 @@
  *
  * One instance per directory. Calls may overlap.
  */
-import { link, mkdir, readdir, readFile, rm, unlink, writeFile } from 'node:fs/promises';
+import { link, mkdir, readdir, readFile, rename, rm, unlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { contains, formatIp, parseIp, sizeOf, type Cidr } from '../../base/ipv4.js';
 import { gatewayOf } from './cidr.js';
@@ -76,7 +76,7 @@ export class AddressPool {
     this.owners.set(ip, sandboxId);
     this.bySandbox.set(sandboxId, ip);
     const text = formatIp(ip);
-    const draft = join(this.directory, `.claim-${process.pid}-${this.writes++}`);
+    const draft = this.draftPath();
     try {
       await writeFile(draft, sandboxId);
       await link(draft, join(this.directory, text));
@@ -91,6 +91,22 @@ export class AddressPool {
       ]);
     }
     return text;
+  }
+
+  /** The address is not free at any moment. */
+  async transfer(fromSandboxId: string, toSandboxId: string): Promise<void> {
+    const ip = this.bySandbox.get(fromSandboxId);
+    if (ip === undefined) return;
+    const draft = this.draftPath();
+    await writeFile(draft, toSandboxId);
+    await rename(draft, join(this.directory, formatIp(ip)));
+    this.bySandbox.delete(fromSandboxId);
+    this.bySandbox.set(toSandboxId, ip);
+    this.owners.set(ip, toSandboxId);
+  }
+
+  private draftPath(): string {
+    return join(this.directory, `.claim-${process.pid}-${this.writes++}`);
   }
 
   async release(sandboxId: string): Promise<void> {

@@ -309,6 +309,13 @@ export class NodeNetwork implements Service, PathView {
     await this.pool.release(sandboxId);
   }
 
+  async handOver(fromSandboxId: string, toSandboxId: string): Promise<void> {
+    if (this.pool.addressOf(fromSandboxId) === undefined || this.pool.addressOf(toSandboxId) !== undefined) return;
+    this.attached.delete(fromSandboxId);
+    await detachSandbox(this.deps.command, fromSandboxId);
+    await this.pool.transfer(fromSandboxId, toSandboxId);
+  }
+
   /** Frees the addresses of sandboxes that no longer exist; for the time after a crash. */
   async retain(sandboxIds: Iterable<string>): Promise<void> {
     const live = new Set(sandboxIds);

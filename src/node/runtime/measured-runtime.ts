@@ -19,6 +19,7 @@ const OPERATIONS = {
   startContainer: 'start_container',
   updateContainer: 'update_container',
   stopContainer: 'stop_container',
+  askToStop: 'stop_container',
   removeContainer: 'remove_container',
   stats: 'container_stats',
   imageStatus: 'image_status',

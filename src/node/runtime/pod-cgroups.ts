@@ -4,7 +4,7 @@
  * because at removal no process is left to read it from.
  */
 import { constants, existsSync } from 'node:fs';
-import { mkdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runOrThrow, type Command } from '../../platform/host/command.js';
 import { RuntimeError, type CgroupLimits } from './runtime.js';
@@ -59,15 +59,26 @@ export class PodCgroups {
   async remove(sandboxId: string): Promise<void> {
     const path = join(this.directory, sandboxId);
     if (!existsSync(path)) return;
-    const { slice, directories = {} } = await readFile(path, 'utf8')
-      .then((text) => JSON.parse(text) as Location)
-      .catch((): Partial<Location> => ({}));
+    const { slice, directories = {} } = await this.unsharedLocation(sandboxId);
     if (slice !== undefined) {
       await this.command.run('systemctl', ['stop', slice]);
       await rm(`/run/systemd/system.control/${slice}.d`, { recursive: true, force: true });
     }
     for (const directory of Object.values(directories)) await rmdir(directory).catch(() => undefined);
     await rm(path, { force: true });
+  }
+
+  /** Empty if the sandbox that has replaced this one is in the same cgroup. */
+  private async unsharedLocation(sandboxId: string): Promise<Partial<Location>> {
+    const read = (id: string) => readFile(join(this.directory, id), 'utf8').catch(() => '');
+    const own = await read(sandboxId);
+    for (const other of await readdir(this.directory))
+      if (other !== sandboxId && (await read(other)) === own) return {};
+    try {
+      return JSON.parse(own) as Location;
+    } catch {
+      return {};
+    }
   }
 
   /** The pod competes with containers, so its shares are converted as the machine's OCI runtime converts theirs. */

@@ -28,6 +28,8 @@ export interface SeLinuxLabel {
 export interface SandboxConfig extends PodIdentity {
   /** Increases when the sandbox of a pod has to be recreated. */
   readonly attempt: number;
+  /** A sandbox of the same pod in which nothing runs. It loses its addresses to this one, and must then be removed. */
+  readonly replaces?: string | undefined;
   readonly hostname: string;
   /** Share the host's network instead of having one of its own. */
   readonly hostNetwork: boolean;
@@ -193,6 +195,8 @@ export interface RuntimeFeatures {
   readonly resize: boolean;
   /** {@link SandboxConfig.limits} */
   readonly podLimits: boolean;
+  /** When the engine last started, if that ends all containers and the time is known. */
+  readonly startedAtMs?: number | undefined;
   /** RuntimeClass handlers that are known to be there. */
   readonly handlers?: readonly string[];
 }
@@ -315,6 +319,8 @@ export interface PodNetwork {
    * process than before takes over the addresses.
    */
   attach(sandboxId: string, pid: number): Promise<readonly string[]>;
+  /** Disconnects a sandbox, and reserves its addresses for one that has none yet. */
+  handOver(fromSandboxId: string, toSandboxId: string): Promise<void>;
   /** Frees what {@link attach} and {@link reserve} took. Does nothing for an unknown sandbox. */
   detach(sandboxId: string): Promise<void>;
 }
@@ -355,6 +361,8 @@ export interface Runtime {
   updateContainer(id: string, limits: CgroupLimits): Promise<void>;
   /** Asks it to stop and kills it after `graceSeconds`. Resolves when it is gone. */
   stopContainer(id: string, graceSeconds: number): Promise<void>;
+  /** Sends its stop signal and never kills it. Resolves with whether it has ended within that time. */
+  askToStop(id: string, seconds: number): Promise<boolean>;
   removeContainer(id: string): Promise<void>;
   /** The directories that the runtime has made for the image's `VOLUME`s, and removes with the container. */
   ownVolumes?(id: string): Promise<OwnVolume[]>;

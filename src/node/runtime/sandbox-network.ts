@@ -49,6 +49,11 @@ export class SandboxNetwork {
     return ips;
   }
 
+  /** The replaced sandbox keeps showing its addresses until it is detached, so that no listing connects it again. */
+  async handOver(replaced: string | undefined, sandboxId: string): Promise<void> {
+    if (replaced !== undefined) await this.network?.handOver(replaced, sandboxId);
+  }
+
   /** Connects the process that has the sandbox's network from now on. */
   async connect(sandboxId: string, pid: number): Promise<void> {
     const before = this.held.get(sandboxId);

@@ -30,6 +30,12 @@ export class ListedNetwork implements PodNetwork {
     return Promise.resolve(ips);
   }
 
+  handOver(from: string, to: string): Promise<void> {
+    const ips = this.attached.get(from);
+    if (ips) this.attached.set(to, ips);
+    return this.detach(from);
+  }
+
   detach(id: string): Promise<void> {
     this.attached.delete(id);
     return Promise.resolve();

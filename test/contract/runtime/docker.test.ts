@@ -18,11 +18,8 @@ import {
   type Sandbox,
   type SandboxConfig,
 } from '../../../src/node/runtime/runtime.js';
-import { tarOf } from './fixtures.js';
+import { NO_NETWORK, tarOf } from './fixtures.js';
 import { runtimeContract } from './runtime-contract.js';
-
-const none = () => Promise.resolve([]);
-const NO_NETWORK = { reserve: none, attach: none, detach: () => Promise.resolve() };
 
 runtimeContract('docker', async () => {
   const host = await findOrStartDocker();
@@ -36,6 +33,7 @@ runtimeContract('docker', async () => {
     runtime: make(),
     again: () => Promise.resolve(make()),
     image: BUSYBOX_IMAGE,
+    engineLog: host.logEnd,
     server: ['nc', '-ll', '-p', '8080', '-e', 'echo', 'pong'],
     stop: async () => {
       await rm(stateDirectory, { recursive: true, force: true });
@@ -108,6 +106,7 @@ describe('docker sandboxes with a pod network', function () {
     const network = {
       reserve: () => Promise.resolve(ips),
       attach: (id: string, pid: number) => Promise.resolve((pids.set(id, pid), ips)),
+      handOver: () => Promise.resolve(),
       detach: () => Promise.resolve(),
     };
     const options = { dockerHost: host.dockerHost, stateDirectory, scope: `net-${process.pid}` };

@@ -7,7 +7,12 @@ import { ownPlatform } from '../../../src/node/runtime/containerd/manifests.js';
 import type { ContainerConfig, Runtime, Sandbox, SandboxConfig } from '../../../src/node/runtime/runtime.js';
 
 const none = () => Promise.resolve([]);
-export const NO_NETWORK = { reserve: none, attach: none, detach: () => Promise.resolve() };
+export const NO_NETWORK = {
+  reserve: none,
+  attach: none,
+  handOver: () => Promise.resolve(),
+  detach: () => Promise.resolve(),
+};
 
 export const podOf = (uid: string): SandboxConfig => ({
   namespace: 'default',

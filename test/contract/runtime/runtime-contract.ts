@@ -25,6 +25,8 @@ export interface RuntimeUnderTest {
   readonly server: readonly string[];
   /** As with the CRI, which returns a killable command's output at its end, and kills nothing that it started. */
   readonly killsOnlyTheCommand?: boolean;
+  /** The end of the engine's own log, which a failed test prints. */
+  readonly engineLog?: (() => Promise<string>) | undefined;
   readonly stop: () => Promise<void>;
 }
 
@@ -62,7 +64,8 @@ export function runtimeContract(name: string, setup: RuntimeSetup): void {
       await runtime.start();
     });
 
-    afterEach(async () => {
+    afterEach(async function () {
+      if (this.currentTest?.isFailed() && under.engineLog) process.stderr.write(`${await under.engineLog()}\n`);
       const { sandboxes, containers } = await runtime.list();
       await Promise.all(containers.map((container) => runtime.removeContainer(container.id)));
       await Promise.all(sandboxes.map((sandbox) => runtime.removeSandbox(sandbox.id)));
@@ -240,6 +243,18 @@ export function runtimeContract(name: string, setup: RuntimeSetup): void {
       const exited = await see(id);
       assert.equal(exited.exitCode, 137);
       assert.equal(exited.reason, 'Error');
+    });
+
+    it('asks a program to stop without killing it', async () => {
+      const [deaf, polite] = await Promise.all([run(PROGRAMS.deaf), run(PROGRAMS.polite)]);
+      await Promise.all([untilTrapped(deaf.id), untilTrapped(polite.id)]);
+      assert.equal(await runtime.askToStop(deaf.id, 1), false);
+      assert.equal(await runtime.askToStop(polite.id, 10), true);
+      assert.equal((await untilExited(polite.id)).exitCode, 0);
+      assert.equal(await runtime.askToStop(polite.id, 10), true);
+      assert.equal((await see(deaf.id)).state, 'running');
+      await runtime.stopContainer(deaf.id, 0);
+      assert.equal((await untilExited(deaf.id)).exitCode, 137);
     });
 
     it('says why a program cannot be started, and lists it as exited', async () => {

@@ -217,6 +217,7 @@ export class ContainerdRuntime implements Runtime {
     if (config.lone) return this.sandboxes.runLone(config, resolvConfPath);
     const known = await this.launcher.createSandbox(config, resolvConfPath);
     try {
+      await this.sandboxes.network.handOver(config.replaces, known.id);
       const pid = await this.launcher.launch(known);
       if (config.limits) await this.podCgroups.limit({ id: known.id, uid: config.uid, pid }, config.limits);
       if (!config.hostNetwork) await this.sandboxes.attachNetwork(known.id, pid);
@@ -290,8 +291,17 @@ export class ContainerdRuntime implements Runtime {
   }
 
   async stopContainer(id: string, graceSeconds: number): Promise<void> {
+    await this.end(id, graceSeconds, true);
+  }
+
+  askToStop(id: string, seconds: number): Promise<boolean> {
+    return this.end(id, seconds, false);
+  }
+
+  /** Resolves with whether the container has ended. */
+  private async end(id: string, graceSeconds: number, mayKill: boolean): Promise<boolean> {
     const known = this.containers.get(id);
-    if (!known || hasEnded(known) || known.pid === 0) return;
+    if (!known || hasEnded(known) || known.pid === 0) return true;
     const end = this.client.call<{ exitStatus: number; exitedAt: Timestamp | null }>(
       METHODS.wait,
       { containerId: id },
@@ -301,11 +311,13 @@ export class ContainerdRuntime implements Runtime {
       () => true,
       () => true,
     );
+    let isOver = false;
     if (graceSeconds > 0) {
       await this.signal(id, signalNumber(known.facts.container?.stopSignal));
-      if (!(await Promise.race([over, this.deps.clock.sleep(graceSeconds * 1000).then(() => false)])))
-        await this.signal(id, SIGKILL);
-    } else await this.signal(id, SIGKILL);
+      isOver = await Promise.race([over, this.deps.clock.sleep(graceSeconds * 1000).then(() => false)]);
+    }
+    if (!isOver && !mayKill) return false;
+    if (!isOver) await this.signal(id, SIGKILL);
     try {
       const { exitStatus, exitedAt } = await end;
       await this.containers.ended(known, exitStatus, timestampMs(exitedAt));
@@ -314,6 +326,7 @@ export class ContainerdRuntime implements Runtime {
       unlessGone(error);
       await this.containers.all();
     }
+    return true;
   }
 
   ownVolumes(id: string): Promise<OwnVolume[]> {

@@ -60,6 +60,8 @@ export interface CriRuntimeDependencies {
   readonly processLimits?: ProcessLimits | undefined;
 }
 
+const NEVER_SECONDS = 2 ** 31 - 1;
+const DEADLINE_SLACK_MS = 100;
 const RELIST_MS = 1_000;
 /** Logs are rotated and the CNI files put back at every so many relists. */
 const UPKEEP_RELISTS = 5;
@@ -227,6 +229,23 @@ export class CriRuntime implements R.Runtime {
     const options = { timeoutMs: graceSeconds * 1000 + CALL_TIMEOUT_MS };
     const stopped = this.client.call(CRI.stopContainer, { id, timeoutSeconds: Math.ceil(graceSeconds) }, options);
     await this.changing(facts.pod.uid, stopped.catch(unlessGone));
+  }
+
+  /** The interface has no call for that, but a runtime kills only when the time that it was given is over. */
+  async askToStop(id: string, seconds: number): Promise<boolean> {
+    const facts = await this.inventory.containerFacts(id);
+    if (!facts) return true;
+    const request = { id, timeoutSeconds: NEVER_SECONDS };
+    const lateMs = this.deps.clock.monotonicMs() + seconds * 1000;
+    try {
+      await this.changing(facts.pod.uid, this.client.call(CRI.stopContainer, request, { timeoutMs: seconds * 1000 }));
+      return true;
+    } catch (error) {
+      // The runtime may notice the deadline first, and report it as any failure.
+      const isRunning = (await this.inventory.container(id))?.value.state === 'running';
+      if (isRunning && this.deps.clock.monotonicMs() < lateMs - DEADLINE_SLACK_MS) throw error;
+      return !isRunning;
+    }
   }
 
   async removeContainer(id: string): Promise<void> {

@@ -62,8 +62,9 @@ export class Sandboxes {
     const folder = randomUUID();
     const request = { config: sandboxRequest({ config, folder }, machine), handler: config.handler };
     const made = new Set<string>();
-    const attach = (id: string, pid: number) => {
+    const attach = async (id: string, pid: number) => {
       made.add(id);
+      await network.handOver(config.replaces, id);
       return network.attach(id, pid);
     };
     try {

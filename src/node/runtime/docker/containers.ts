@@ -92,6 +92,27 @@ export class EngineContainers {
     this.inspections.tell(id, 'exited');
   }
 
+  async askToStop(id: string, seconds: number): Promise<boolean> {
+    const ask = async () => {
+      const signal = (await this.inspections.known(id)).Config.StopSignal || 'SIGTERM';
+      await this.engine.call((docker, cancellable) => docker.getContainer(id).kill({ signal, ...cancellable }));
+    };
+    await ignoreAbsent(ask());
+    const late = new AbortController();
+    const cancel = this.engine.clock.timer(seconds * 1000, () => late.abort());
+    const wait: EngineRequest<unknown> = (docker, cancellable) => docker.getContainer(id).wait(cancellable);
+    try {
+      await ignoreAbsent(this.engine.call(wait, { extraTimeMs: seconds * 1000, signal: late.signal }));
+    } catch (error) {
+      if (late.signal.aborted) return false;
+      throw error;
+    } finally {
+      cancel();
+    }
+    this.inspections.tell(id, 'exited');
+    return true;
+  }
+
   /** Resolves when the container has ended. */
   async ended(id: string): Promise<void> {
     await ignoreAbsent(this.engine.call((docker, cancellable) => docker.getContainer(id).wait(cancellable)));

@@ -169,6 +169,7 @@ export class DockerRuntime implements Runtime {
       handlers: this.engineFeatures.runtimes ?? [],
       resize: true,
       podLimits: this.isHere,
+      startedAtMs: this.isHere ? this.engineFeatures.startedAtMs : undefined,
     };
   }
 
@@ -222,7 +223,7 @@ export class DockerRuntime implements Runtime {
 
   async runSandbox(config: SandboxConfig): Promise<Sandbox> {
     if (config.userNamespace) throw new RuntimeError('ERR_SANDBOX', 'Docker has no user namespaces for single pods');
-    await this.findingCgroup;
+    await this.cgroupFound();
     const resolvConfPath = await this.resolvConfs.write(config);
     if (this.lone.takes(config)) return this.lone.run(config, resolvConfPath);
     const mode = config.hostNetwork ? 'host' : this.network.managed ? 'bare' : 'bridge';
@@ -230,6 +231,7 @@ export class DockerRuntime implements Runtime {
     const name = containerName(this.scope, 'POD', config, config.attempt);
     const id = await this.createSandbox(name, body, config.uid);
     try {
+      await this.network.handOver(config.replaces, id);
       await this.containers.start(id, 'ERR_SANDBOX');
       const seen = await this.inspections.refresh(id);
       await this.confine(id);
@@ -284,7 +286,7 @@ export class DockerRuntime implements Runtime {
   }
 
   private async create(wanted: ContainerConfig, warn?: Warn): Promise<string> {
-    await this.findingCgroup;
+    await this.cgroupFound();
     const config = this.engineFeatures.omitsHostname ? await this.withHostnameFile(wanted) : wanted;
     if (this.lone.has(config.sandboxId)) return this.lone.create(config, this.setting(), warn);
     const place = joinOf(await this.inspections.known(config.sandboxId));
@@ -307,6 +309,10 @@ export class DockerRuntime implements Runtime {
 
   stopContainer(id: string, graceSeconds: number): Promise<void> {
     return this.containers.stop(id, graceSeconds);
+  }
+
+  askToStop(id: string, seconds: number): Promise<boolean> {
+    return this.containers.askToStop(id, seconds);
   }
 
   async ownVolumes(id: string): Promise<OwnVolume[]> {
@@ -441,11 +447,17 @@ export class DockerRuntime implements Runtime {
     return { log, scope, lowestOomScore: this.lowestOomScore, openFiles, features, engineCgroup };
   }
 
+  /** A search that the engine did not answer is repeated for the next container. */
+  private cgroupFound(): Promise<void> {
+    return (this.findingCgroup ??= this.findCgroup([]));
+  }
+
   private async findCgroup(seen: readonly InspectedContainer[]): Promise<void> {
     if (!this.deps.processLimits || !this.isHere || this.engineFeatures.bySystemd) return;
     try {
       this.engineCgroup = await findCgroupParent(this.engine, seen, { image: PAUSE_IMAGE, scope: this.scope });
     } catch (error) {
+      if (error instanceof RuntimeError && error.code === 'ERR_RUNTIME_UNREACHABLE') this.findingCgroup = undefined;
       this.deps.log.warn("failed to find the engine's cgroup: pods have no common limit of processes", {
         error: errorText(error),
       });

@@ -79,7 +79,7 @@ export class DockerEngine {
   private session: Promise<{ readonly docker: Docker; readonly minor: number }> | undefined;
 
   constructor(
-    private readonly clock: Clock,
+    readonly clock: Clock,
     private readonly options: EngineOptions,
   ) {
     const agent = new EngineAgent(clock);

@@ -1,4 +1,6 @@
 /** An engine's capabilities and configuration, as far as they affect the requests sent to it. */
+import { stat } from 'node:fs/promises';
+import { join } from 'node:path';
 import { dns1123Label } from '../../../api/names.js';
 import type { DockerEngine } from './engine.js';
 
@@ -25,6 +27,7 @@ export interface EngineFeatures {
   readonly cdi?: boolean;
   /** Where it keeps images and containers. */
   readonly directory?: string | undefined;
+  readonly startedAtMs?: number | undefined;
   /** Present when containerd stores the images. Engines before 27 do not report its address. */
   readonly imageStore?: { readonly snapshotter: string; readonly address: string | undefined };
 }
@@ -47,6 +50,15 @@ interface Info {
   readonly DriverStatus?: readonly (readonly string[])[] | null;
   readonly Containerd?: { readonly Address?: string } | null;
 }
+
+/** The API does not tell it, but every start recreates this directory. */
+const startTimeOf = (root: string | undefined) =>
+  root === undefined
+    ? undefined
+    : stat(join(root, 'runtimes')).then(
+        ({ mtimeMs }) => mtimeMs,
+        () => undefined,
+      );
 
 export async function readFeatures(engine: DockerEngine): Promise<EngineFeatures> {
   const {
@@ -75,6 +87,7 @@ export async function readFeatures(engine: DockerEngine): Promise<EngineFeatures
     runtimes: Object.keys(Runtimes ?? {}).filter((name) => dns1123Label(name).length === 0),
     cdi: (CDISpecDirs ?? []).length > 0,
     directory: DockerRootDir,
+    startedAtMs: await startTimeOf(DockerRootDir),
     ...(hasImageStore ? { imageStore: { snapshotter: Driver, address: Containerd?.Address } } : {}),
   };
 }

@@ -35,6 +35,7 @@ export interface InspectedContainer {
   readonly Config: {
     readonly Hostname?: string;
     readonly Labels: LabelMap;
+    readonly StopSignal?: string;
     readonly Tty: boolean;
     readonly OpenStdin: boolean;
     readonly Entrypoint?: readonly string[] | null;

@@ -1,4 +1,5 @@
 /** One container of the fake runtime: its state, its log, its end. */
+import { waitAtMost } from '../../../base/at-most.js';
 import type { Cancel, Clock } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
 import type { Container, ContainerConfig, LogChunk, LogOptions, ProcessUser } from '../runtime.js';
@@ -106,6 +107,14 @@ export class FakeContainer {
     const cancel = this.clock.timer(killed ? graceMs : stopAfterMs, () => this.end(killed ? SIGKILLED : stopExitCode));
     await this.ended.promise;
     cancel();
+  }
+
+  async askToStop(seconds: number): Promise<boolean> {
+    if (!this.running) return true;
+    const { stopAfterMs = 0, stopExitCode = 143 } = this.program;
+    const cancel = stopAfterMs === 'never' ? undefined : this.clock.timer(stopAfterMs, () => this.end(stopExitCode));
+    await waitAtMost(this.clock, seconds * 1000, this.ended.promise.then(cancel));
+    return !this.running;
   }
 
   async *logs(options: LogOptions): AsyncGenerator<LogChunk> {

@@ -173,7 +173,7 @@ export class FakeRuntime implements Runtime {
     await this.begin('runSandbox');
     const id = this.newId();
     const pid = ++this.lastPid;
-    const ips = config.hostNetwork ? [] : await this.address(id, pid);
+    const ips = config.hostNetwork ? [] : await this.address(id, pid, config.replaces);
     const { namespace, name, uid, attempt, hostNetwork, annotations } = config;
     const createdAtMs = this.deps.clock.nowMs();
     const sandbox: Sandbox = {
@@ -258,6 +258,11 @@ export class FakeRuntime implements Runtime {
   async stopContainer(id: string, graceSeconds: number): Promise<void> {
     await this.begin('stopContainer');
     await this.containers.get(id)?.stop(graceSeconds);
+  }
+
+  async askToStop(id: string, seconds: number): Promise<boolean> {
+    await this.begin('stopContainer');
+    return (await this.containers.get(id)?.askToStop(seconds)) ?? true;
   }
 
   async removeContainer(id: string): Promise<void> {
@@ -382,8 +387,12 @@ export class FakeRuntime implements Runtime {
     if (error) throw error;
   }
 
-  private async address(sandboxId: string, pid: number): Promise<readonly string[]> {
-    if (this.deps.network) return this.deps.network.attach(sandboxId, pid);
+  private async address(sandboxId: string, pid: number, replaced: string | undefined): Promise<readonly string[]> {
+    const { network } = this.deps;
+    if (replaced !== undefined) await network?.handOver(replaced, sandboxId);
+    if (network) return network.attach(sandboxId, pid);
+    const inherited = this.sandboxes.get(replaced ?? '')?.ips;
+    if (inherited) return inherited;
     const number = ++this.lastAddress;
     return [`10.88.${(number >> 8) & 0xff}.${number & 0xff}`];
   }

@@ -234,6 +234,18 @@ export class ProcessRuntime implements Runtime {
     }
   }
 
+  async askToStop(id: string, seconds: number): Promise<boolean> {
+    const { clock } = this.deps;
+    const state = await this.runningState(id);
+    if (state) signalProgram(state, 'SIGTERM');
+    const lateMs = clock.monotonicMs() + seconds * 1000;
+    while (await this.runningState(id)) {
+      if (clock.monotonicMs() >= lateMs) return false;
+      await clock.sleep(STOP_POLL_MS);
+    }
+    return true;
+  }
+
   async removeContainer(id: string): Promise<void> {
     const stored = (await this.store.containers()).find((one) => one.id === id);
     if (!stored) return;
