@@ -13,13 +13,25 @@ const CODES: Readonly<Record<number, string>> = {
   143: 'was terminated (exit code 143, SIGTERM)',
 };
 
+const IN_PROJECT: Readonly<Record<number, string>> = {
+  0: 'Set `restart: on-failure` for work that finishes, or give it a long-running command.',
+  137: 'Check the memory of the machine and its previous log.',
+};
+
 export function endText({ reason, exitCode, signal }: ContainerStateTerminated): string {
   if (reason === 'OOMKilled') return "exceeded its memory limit or its machine's memory, and was OOM-killed";
   if (reason === 'ContainerCannotRun') return 'could not be started';
   return CODES[exitCode] ?? (signal ? `was killed by signal ${signal}` : `exited with code ${exitCode}`);
 }
 
-export function endRemedy({ reason, exitCode }: ContainerStateTerminated): string {
+/** The remedy, and its words for a service of a Compose project. */
+export function endAdvice(end: ContainerStateTerminated | undefined, otherwise: string) {
+  const remedy = end ? endRemedy(end) : otherwise;
+  const inProject = end?.reason === 'OOMKilled' ? undefined : IN_PROJECT[end?.exitCode ?? -1];
+  return { remedy, inProject: { remedy: inProject ?? remedy } };
+}
+
+function endRemedy({ reason, exitCode }: ContainerStateTerminated): string {
   if (reason === 'OOMKilled') return 'Raise its memory limit if it has one, or let it use less.';
   if (exitCode === 127 || exitCode === 126 || reason === 'ContainerCannotRun')
     return 'Check its command and the image.';

@@ -81,6 +81,11 @@ export const NODE_FAULTS = {
     'wears out its SD card or eMMC',
     'Move the pool to an SSD (`volumeDevice`), let these pods write less often, or use a storage class with a longer `syncSeconds`.',
   ],
+  WakeWaitsForMemory: [
+    'critical',
+    'lacks the memory to wake a sleeping pod',
+    'Stop or move one of these pods, let the other sleep too, or add memory.',
+  ],
   ...SHORTAGES,
 } as const satisfies Record<string, ConditionRule>;
 

@@ -2,6 +2,8 @@
  * The problems of workloads, Services and claims: those of pods by workload, and those that no pod reports. Pure, and
  * linear in the size of the objects.
  */
+import { SERVICE_LABEL } from '../skein/compose-labels.js';
+import { hasStopped } from '../skein/docker-annotations.js';
 import { ADDRESS, POOL } from '../skein/load-balancer-annotations.js';
 import { keyOf, type KubeObject, type Stored } from '../object.js';
 import { DAMAGED, NEARLY_FULL, NESTED_SUBVOLUMES, POD_CANNOT_FOLLOW, READ_ONLY } from '../storage/claims.js';
@@ -11,7 +13,18 @@ import type { Event, PersistentVolumeClaim, Pod, Service } from '../types/core-v
 import { byUid } from './event-order.js';
 import { workloadOf } from './owner.js';
 import { diagnosePod } from './pods.js';
-import { problem, subjectOf, timeOf, worstFirst, type Diagnosis, type Problem, type Subject } from './problem.js';
+import {
+  inTermsOf,
+  nameOf,
+  problem,
+  subjectOf,
+  timeOf,
+  worstFirst,
+  type Diagnosis,
+  type Problem,
+  type Subject,
+  type Worded,
+} from './problem.js';
 import { podSelection } from './selection.js';
 import { someLabels, someOf } from './text.js';
 
@@ -61,9 +74,12 @@ export function objectProblems(seen: Seen, nowMs: number, ofPods: OfPods = () =>
     ...byWorkload(pods, (pod) => diagnosePod(pod, eventsOf(pod), nowMs, claims), ofPods),
   ];
   const known = new Set(first.map(({ key }) => key));
+  // A Deployment whose container has done its work never becomes available.
+  const finished = new Set(pods.filter(hasDoneItsWork).map((pod) => nameOf(workloadOf(pod))));
+  const deployments = seen.deployments.filter((one) => !finished.has(nameOf(subjectOf('Deployment', one))));
   const selects = podSelection([...seen.pods, ...(seen.stopped ?? [])]);
   const others = [
-    ...each('Deployment', seen.deployments, diagnoseDeployment),
+    ...each('Deployment', deployments, diagnoseDeployment),
     ...each('Job', seen.jobs, diagnoseJob),
     ...each(
       'Service',
@@ -75,12 +91,15 @@ export function objectProblems(seen: Seen, nowMs: number, ofPods: OfPods = () =>
   return worstFirst([...first, ...others].sort((a, b) => (b.sinceMs ?? 0) - (a.sinceMs ?? 0)));
 }
 
+const hasDoneItsWork = (pod: Pod) =>
+  pod.status?.containerStatuses?.some((one) => hasStopped(pod, one) && one.state?.terminated?.exitCode === 0) === true;
+
 const ruleFor = (kind: string) =>
   kind === 'PersistentVolumeClaim' ? 'ClaimProblem' : kind === 'Service' ? 'ServiceProblem' : 'WorkloadProblem';
 
-const each = <T extends Stored>(kind: string, all: readonly T[], diagnose: (one: T) => Diagnosis | undefined) =>
+const each = <T extends Stored>(kind: string, all: readonly T[], diagnose: (one: T) => Worded | undefined) =>
   all.flatMap((one) => {
-    const found = diagnose(one);
+    const found = inTermsOf(one, diagnose(one));
     return found ? problem({ ...found, rule: ruleFor(kind), about: subjectOf(kind, one) }) : [];
   });
 
@@ -129,7 +148,7 @@ function quarantineProblem({ involvedObject, message, firstTimestamp }: Event): 
   });
 }
 
-function diagnoseDeployment({ spec, status }: Deployment): Diagnosis | undefined {
+function diagnoseDeployment({ spec, status }: Deployment): Worded | undefined {
   const conditions = status?.conditions ?? [];
   const failure = conditions.find(({ type, status: is }) => type === 'ReplicaFailure' && is === 'True');
   if (failure)
@@ -137,6 +156,11 @@ function diagnoseDeployment({ spec, status }: Deployment): Diagnosis | undefined
       summary: 'cannot create its pods',
       cause: 'The API refuses them.',
       remedy: 'Change the pods, or the ResourceQuota or policy that the message names.',
+      inProject: {
+        summary: 'cannot be started',
+        cause: 'The cluster refuses it.',
+        remedy: 'Change the service, or ask an administrator about the rule that the message names.',
+      },
       message: failure.message,
       sinceMs: timeOf(failure.lastTransitionTime),
       severity: 'critical',
@@ -147,19 +171,21 @@ function diagnoseDeployment({ spec, status }: Deployment): Diagnosis | undefined
     summary: 'is stuck in its rollout',
     cause: `The new version did not become available in time; ${status?.updatedReplicas ?? 0} of ${spec?.replicas ?? 1} replicas have it.`,
     remedy: 'Roll it back, or fix the new version.',
+    inProject: { remedy: 'Run `skein rollback`, or fix the new version.' },
     message: progress.message,
     sinceMs: timeOf(progress.lastTransitionTime),
     severity: 'critical',
   };
 }
 
-function diagnoseJob({ status }: Job): Diagnosis | undefined {
+function diagnoseJob({ status }: Job): Worded | undefined {
   const failure = status?.conditions?.find(({ type, status: is }) => type === 'Failed' && is === 'True');
   if (!failure) return undefined;
   return {
     summary: 'has failed',
     cause: failure.reason === 'DeadlineExceeded' ? 'It exceeded its active deadline.' : 'It reached its backoff limit.',
     remedy: 'Check the logs of its pods, fix it, and create it again.',
+    inProject: { cause: 'It ended with an error.', remedy: 'Check its log, fix it, and run `skein up` again.' },
     message: failure.message,
     sinceMs: timeOf(failure.lastTransitionTime),
     severity: 'critical',
@@ -174,7 +200,7 @@ function withoutAddress(
   events: readonly Event[],
   { hasAddressPools }: Seen,
   nowMs: number,
-): Diagnosis | undefined {
+): Worded | undefined {
   if (spec?.type !== 'LoadBalancer' || status?.loadBalancer?.ingress?.length) return undefined;
   const sinceMs = timeOf(metadata.creationTimestamp) ?? nowMs;
   const refusal = events.find(({ reason }) => reason === 'AddressNotAssigned');
@@ -204,17 +230,24 @@ function withoutPods(
   { metadata, spec }: Stored<Service>,
   selects: ReturnType<typeof podSelection>,
   nowMs: number,
-): Diagnosis | undefined {
+): Worded | undefined {
   const sinceMs = timeOf(metadata.creationTimestamp) ?? nowMs;
   if (nowMs - sinceMs < SERVICE_PATIENCE_MS) return undefined;
   const selector = Object.entries(spec?.selector ?? {});
   if (selector.length === 0 || spec?.type === 'ExternalName') return undefined;
+  // A service of a project has further Services for its published ports.
+  if ((metadata.labels?.[SERVICE_LABEL] ?? metadata.name) !== metadata.name) return undefined;
   // Pods that are not ready report the reason themselves.
   if (selects(metadata.namespace, selector)) return undefined;
   return {
     summary: 'leads nowhere',
     cause: `No pod has the labels that it selects: ${someLabels(spec?.selector)}.`,
     remedy: 'Correct the selector, or start pods with these labels.',
+    inProject: {
+      summary: 'has not been started',
+      cause: 'It has no container. `skein up` starts a service only when those in its `depends_on` are up or healthy.',
+      remedy: 'Fix the problems of the services that it depends on, and run `skein up` again.',
+    },
     dependsOn: [],
     sinceMs,
     severity: 'warning',
@@ -224,7 +257,7 @@ function withoutPods(
 function diagnoseClaim(
   { metadata, spec, status }: PersistentVolumeClaim,
   events: readonly Event[],
-): Diagnosis | undefined {
+): Worded | undefined {
   const [last] = events;
   if (status?.phase === 'Bound') return diagnoseBoundClaim(status);
   if (status?.phase === 'Pending' && !last) return undefined;
@@ -232,6 +265,7 @@ function diagnoseClaim(
     summary: status?.phase === 'Lost' ? 'has lost its volume' : 'gets no volume',
     cause: last ? 'No volume could be provisioned for it.' : 'The volume that it was bound to is gone.',
     remedy: `Look at its class (${spec?.storageClassName ?? 'the default one'}).`,
+    inProject: { remedy: 'Check the `x-skein` settings of the volume, and the free space of the machines.' },
     message: last?.message,
     sinceMs: timeOf(metadata.creationTimestamp),
     severity: 'critical',
@@ -246,7 +280,7 @@ const CLAIM_CONDITIONS = [
   [NESTED_SUBVOLUMES, 'has files that no backup gets', 'Move them to ordinary directories.'],
 ] as const;
 
-function diagnoseBoundClaim({ conditions = [] }: NonNullable<PersistentVolumeClaim['status']>): Diagnosis | undefined {
+function diagnoseBoundClaim({ conditions = [] }: NonNullable<PersistentVolumeClaim['status']>): Worded | undefined {
   for (const [wanted, summary, remedy] of CLAIM_CONDITIONS) {
     const found = conditions.find(({ type, status }) => type === wanted && status === 'True');
     if (found)
@@ -265,6 +299,10 @@ function diagnoseBoundClaim({ conditions = [] }: NonNullable<PersistentVolumeCla
       cause: stuck.message ?? POD_CANNOT_FOLLOW,
       remedy:
         "Let a second node match the pod's node selector, affinity, tolerations and requests, and replicate all its claims.",
+      inProject: {
+        remedy:
+          "Let a second machine match the service's `deploy.placement` and reservations, and replicate all its volumes.",
+      },
       sinceMs: timeOf(stuck.lastTransitionTime),
       severity: 'warning',
     }

@@ -4,11 +4,12 @@
  */
 import type { Stored } from '../object.js';
 import type { Container, ContainerStatus, Event, Pod } from '../types/core-v1.js';
-import { endText, endRemedy } from './exit-code.js';
-import { problem, subjectOf, timeOf, type Diagnosis, type Problem } from './problem.js';
+import { endAdvice, endText } from './exit-code.js';
+import { inTermsOf, problem, subjectOf, timeOf, type Diagnosis, type Problem, type Worded } from './problem.js';
 import { whyUnschedulable, type Claims } from './scheduling.js';
 import { someOf } from './text.js';
-import { SLEEPING } from '../skein/sleep.js';
+import { hasStopped } from '../skein/docker-annotations.js';
+import { AWAITS_MEMORY, SLEEPING } from '../skein/sleep.js';
 
 /** How long a pod may take to start and become ready before it needs attention. */
 const PATIENCE_MS = 30_000;
@@ -31,12 +32,14 @@ export function podProblem(pod: Stored<Pod>, warnings: readonly Event[], nowMs: 
   return found && problem({ ...found, rule: 'WorkloadProblem', about: subjectOf('Pod', pod) });
 }
 
-export function diagnosePod(
+export const diagnosePod = (
   pod: Pod,
   warnings: readonly Event[],
   nowMs: number,
   claims?: Claims,
-): Diagnosis | undefined {
+): Diagnosis | undefined => inTermsOf(pod, diagnose(pod, warnings, nowMs, claims));
+
+function diagnose(pod: Pod, warnings: readonly Event[], nowMs: number, claims?: Claims): Worded | undefined {
   const { metadata, spec, status } = pod;
   if (metadata.deletionTimestamp) return overdue(pod, nowMs);
   if (status?.phase === 'Succeeded') return undefined;
@@ -57,6 +60,8 @@ export function diagnosePod(
     [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])].map((one) => [one.name, one]),
   );
   const statuses = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
+  const stopped = statuses.find((one) => hasStopped(pod, one));
+  if (stopped) return afterStop(stopped);
   for (const one of statuses) {
     const container = containers.get(one.name);
     const found = waits(one, container) ?? restarts(one, container, nowMs);
@@ -65,8 +70,23 @@ export function diagnosePod(
   return slow(pod, warnings, nowMs);
 }
 
+/** A container that has done its work is no problem. One that has used up its restarts is. */
+function afterStop({ name, state }: ContainerStatus): Worded | undefined {
+  const end = state?.terminated;
+  if (!end || end.exitCode === 0) return undefined;
+  return {
+    summary: 'has failed',
+    cause: `Container ${name} ${endText(end)}, and its restart policy allows no further restart.`,
+    ...endAdvice(end, ''),
+    message: end.message,
+    log: { container: name, previous: false },
+    sinceMs: timeOf(end.finishedAt),
+    severity: 'critical',
+  };
+}
+
 /** Reports a pod that is not replaced although its node is lost. What its containers last reported is outdated. */
-function stranded({ spec, status }: Pod): Diagnosis | undefined {
+function stranded({ spec, status }: Pod): Worded | undefined {
   const mark = status?.conditions?.find(({ type, reason }) => type === 'DisruptionTarget' && reason === 'NodeLost');
   if (mark?.status !== 'True') return undefined;
   const node = spec?.nodeName ?? '';
@@ -81,7 +101,7 @@ function stranded({ spec, status }: Pod): Diagnosis | undefined {
   };
 }
 
-function overdue({ metadata, spec }: Pod, nowMs: number): Diagnosis | undefined {
+function overdue({ metadata, spec }: Pod, nowMs: number): Worded | undefined {
   const dueMs = timeOf(metadata.deletionTimestamp) ?? nowMs;
   if (nowMs - dueMs < PATIENCE_MS) return undefined;
   const finalizers = metadata.finalizers ?? [];
@@ -101,7 +121,7 @@ function overdue({ metadata, spec }: Pod, nowMs: number): Diagnosis | undefined 
   };
 }
 
-function failed({ spec, status }: Pod): Diagnosis {
+function failed({ spec, status }: Pod): Worded {
   const hasFailed = ({ state }: ContainerStatus) => state?.terminated && state.terminated.exitCode !== 0;
   // A sidecar is stopped when its pod ends, so its exit code explains nothing.
   const isSidecar = (name: string) =>
@@ -115,12 +135,13 @@ function failed({ spec, status }: Pod): Diagnosis {
       summary: 'was evicted',
       cause: status.message ?? 'The node was low on a resource.',
       remedy: 'Set its resource requests, or free capacity on the node.',
+      inProject: { remedy: 'Set its `deploy.resources.reservations`, or free capacity on the machine.' },
       severity: 'warning',
     };
   return {
     summary: 'has failed',
     cause: ended ? `${subject} ${endText(ended)}.` : (status?.message ?? status?.reason ?? 'No reason was reported.'),
-    remedy: ended ? endRemedy(ended) : 'Its events may tell more.',
+    ...endAdvice(ended, 'Its events may tell more.'),
     message: ended?.message,
     log: failure && { container: failure.name, previous: false },
     sinceMs: timeOf(ended?.finishedAt),
@@ -128,7 +149,7 @@ function failed({ spec, status }: Pod): Diagnosis {
   };
 }
 
-function waits({ name, state, lastState }: ContainerStatus, container: Container | undefined): Diagnosis | undefined {
+function waits({ name, state, lastState }: ContainerStatus, container: Container | undefined): Worded | undefined {
   const { reason = '', message } = state?.waiting ?? {};
   if (IMAGE_REASONS.includes(reason))
     return {
@@ -154,12 +175,20 @@ function waits({ name, state, lastState }: ContainerStatus, container: Container
       severity: 'critical',
     };
   }
+  if (reason === SLEEPING && message?.startsWith(AWAITS_MEMORY))
+    return {
+      summary: 'cannot wake',
+      cause: 'Its node lacks the memory, and no pod that is awake is stopped for it.',
+      remedy: 'Free memory on that node. The problem of the node names the pod that holds the most.',
+      message,
+      severity: 'critical',
+    };
   if (reason !== 'CrashLoopBackOff') return undefined;
   const end = lastState?.terminated;
   return {
     summary: 'is in a crash loop',
     cause: end ? `Container ${name} ${endText(end)}.` : `Container ${name} does not stay up.`,
-    remedy: end ? endRemedy(end) : 'Check its previous log.',
+    ...endAdvice(end, 'Check its previous log.'),
     message: end?.message,
     log: { container: name, previous: true },
     sinceMs: timeOf(end?.finishedAt),
@@ -171,7 +200,7 @@ function restarts(
   { name, state, lastState, restartCount }: ContainerStatus,
   container: Container | undefined,
   nowMs: number,
-): Diagnosis | undefined {
+): Worded | undefined {
   const end = state?.terminated ?? lastState?.terminated;
   const endedMs = timeOf(end?.finishedAt) ?? 0;
   if (end?.reason === SLEEPING) return undefined;
@@ -180,7 +209,7 @@ function restarts(
   return {
     summary: `has restarted ${restartCount} times`,
     cause: `Container ${name} ${endText(end)}.`,
-    remedy: endRemedy(end),
+    ...endAdvice(end, ''),
     message: end.message,
     log: { container: name, previous: !state?.terminated },
     sinceMs: endedMs,
@@ -189,7 +218,7 @@ function restarts(
 }
 
 /** Reports a pod that shows no failure but takes too long. */
-function slow({ metadata, status }: Pod, warnings: readonly Event[], nowMs: number): Diagnosis | undefined {
+function slow({ metadata, spec, status }: Pod, warnings: readonly Event[], nowMs: number): Worded | undefined {
   const condition = (type: string) => status?.conditions?.find((one) => one.type === type);
   const ready = condition('Ready');
   if (ready?.status === 'True') return undefined;
@@ -202,7 +231,28 @@ function slow({ metadata, status }: Pod, warnings: readonly Event[], nowMs: numb
       summary: 'runs, but is not ready',
       cause: 'Its readiness probe does not succeed, so no Service sends it requests.',
       remedy: 'See whether it answers at the port and path of the probe; its log may tell why not.',
+      inProject: spec?.containers.some(({ readinessProbe }) => readinessProbe)
+        ? {
+            cause: 'Its health check does not succeed.',
+            remedy: 'Try the test of its `healthcheck` with `skein exec`; its log may tell why that fails.',
+          }
+        : {
+            cause: 'It does not listen on its port.',
+            remedy: 'See whether it listens on that port at all addresses, and not only at 127.0.0.1.',
+          },
       severity: 'critical',
+      ...common,
+    };
+  if (!spec?.nodeName && (spec?.schedulingGates?.length || spec?.resourceClaims?.length))
+    return {
+      summary: 'is not scheduled yet',
+      cause: spec.schedulingGates?.length
+        ? 'It has scheduling gates.'
+        : 'One of its ResourceClaims does not exist, or is being deleted.',
+      remedy: spec.schedulingGates?.length
+        ? 'Check the controller that should remove them.'
+        : 'Create that claim, or its template.',
+      severity: 'warning',
       ...common,
     };
   const mount = last?.reason === 'FailedMount' || last?.reason === 'FailedAttachVolume';

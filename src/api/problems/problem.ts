@@ -4,6 +4,7 @@
  */
 import type { KubeObject, Stored } from '../object.js';
 import type { ResourceRef } from '../resource.js';
+import { PROJECT_LABEL, SERVICE_LABEL } from '../skein/compose-labels.js';
 import { oneLine } from './text.js';
 
 /** Answers with a {@link ProblemList}. `?namespace=` leaves out the other namespaces. */
@@ -89,6 +90,25 @@ interface AlertPolicy {
 
 /** The fields of a problem that a check of one object fills in. */
 export type Diagnosis = Pick<Problem, 'severity' | 'summary' | 'cause' | 'remedy'> & Partial<Omit<Problem, 'title'>>;
+
+/** A diagnosis with other words for an object of a Compose project, whose file has no selectors or probes. */
+export type Worded = Diagnosis & {
+  readonly inProject?: Partial<Pick<Problem, 'summary' | 'cause' | 'remedy'>> | undefined;
+};
+
+export const isOfProject = ({ metadata }: KubeObject): boolean =>
+  (metadata.labels?.[PROJECT_LABEL] ?? metadata.labels?.[SERVICE_LABEL]) !== undefined;
+
+/** The kubelet's report of a failed probe, in the words of Compose. */
+export const asHealthCheck = (message: string): string =>
+  message.replace(/^(?:Startup|Readiness) probe (failed|errored):/, 'The check $1:');
+
+export function inTermsOf(object: KubeObject, worded: Worded | undefined): Diagnosis | undefined {
+  if (!worded) return undefined;
+  const { inProject, ...diagnosis } = worded;
+  if (!isOfProject(object)) return diagnosis;
+  return { ...diagnosis, ...inProject, message: diagnosis.message && asHealthCheck(diagnosis.message) };
+}
 
 /** The groups of the cluster itself. All other groups belong to one namespace each. */
 const CLUSTER_GROUPS = ['machines', 'nodes', 'backups', 'events', 'cluster'];

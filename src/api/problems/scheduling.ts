@@ -6,10 +6,9 @@
  * reasons, from a bounded prefix. A message of another form may quote users' text, and is not interpreted.
  */
 import { namedMachines } from '../placement/named-machines.js';
-import { SERVICE_LABEL } from '../skein/compose-labels.js';
 import { claimNamesOf } from '../storage/claims.js';
 import type { PersistentVolumeClaim, Pod } from '../types/core-v1.js';
-import type { Problem } from './problem.js';
+import { isOfProject, type Problem } from './problem.js';
 import { oneLine, someLabels, someOf } from './text.js';
 
 type Explanation = Pick<Problem, 'cause' | 'remedy'>;
@@ -84,6 +83,29 @@ const REASONS: readonly (readonly [
   ['node(s) did not have enough free storage', 'there is no room for its volume', 'Claim less, or add disk space.'],
 ];
 
+const PLACEMENT = 'Change its `deploy.placement`, or add a machine that matches it.';
+const SPREAD = ['they have as many of its replicas as they may', 'Add a machine, or run fewer replicas.'] as const;
+
+/** Other words for a service of a Compose project, by the prefix of the reason. */
+const IN_PROJECT = new Map<string, readonly [cause: string | undefined, remedy: string]>([
+  ['Insufficient ', [undefined, 'Lower its `deploy.resources`, stop something else, or add a machine.']],
+  [
+    'node(s) had untolerated taint {',
+    ['they take no new containers now', 'See the problems of the machines, or add one.'],
+  ],
+  [AFFINITY, ['its `deploy.placement` or `platform` does not match', PLACEMENT]],
+  ["node(s) didn't have free ports", ['its port is in use', 'Publish another port, or run fewer replicas.']],
+  ["node(s) didn't match pod anti-affinity", SPREAD],
+  ["node(s) didn't satisfy existing pods anti-affinity", SPREAD],
+  ["node(s) didn't match pod topology spread", SPREAD],
+  [
+    "node(s) didn't match pod affinity",
+    ['the services that share its volumes do not run', 'Fix the problems of those services.'],
+  ],
+  ["node(s) didn't find available persistent volumes", ['its volume is not there', 'See the problem of its volume.']],
+  ['node(s) did not have enough free storage', [undefined, 'Give the volume a smaller `size`, or add disk space.']],
+]);
+
 export function whyUnschedulable(pod: Pod, message: string, claims: Claims | undefined): Explanation {
   if (message === 'no nodes available to schedule pods')
     return { cause: 'There is no node.', remedy: 'Add a machine: `skein token create`, then `skein install --join`.' };
@@ -100,7 +122,7 @@ function refusals(pod: Pod, message: string): Explanation | undefined {
   const [, all, tally = ''] = /^0\/(\d+) nodes are available: (\d.*)/.exec(message.slice(0, MAX_TALLY_LENGTH)) ?? [];
   const [sentence = ''] = `${tally} `.split('. ', 1);
   const named = namedMachines(pod.spec);
-  if (sentence === `${all} ${AFFINITY}` && named.length > 0 && pod.metadata.labels?.[SERVICE_LABEL])
+  if (sentence === `${all} ${AFFINITY}` && named.length > 0 && isOfProject(pod))
     return {
       cause: `It is tied to the machine ${someOf(named, 3)}, which is not in the cluster or lacks a label that it needs.`,
       remedy:
@@ -112,7 +134,9 @@ function refusals(pod: Pod, message: string): Explanation | undefined {
     if (!known) return [];
     const [prefix, cause, remedy] = known;
     const where = count !== all ? `${count} of ${all}` : all === '1' ? 'the only node' : 'all nodes';
-    return { cause: `${where} ${typeof cause === 'string' ? cause : cause(reason.slice(prefix.length), pod)}`, remedy };
+    const [ownCause, ownRemedy = remedy] = (isOfProject(pod) && IN_PROJECT.get(prefix)) || [];
+    const text = ownCause ?? (typeof cause === 'string' ? cause : cause(reason.slice(prefix.length), pod));
+    return { cause: `${where} ${text}`, remedy: ownRemedy };
   });
   if (found.length === 0) return undefined;
   return {
@@ -127,6 +151,11 @@ function unusableClaim(pod: Pod, claims: Claims): Explanation | undefined {
   const found = gone ?? own.find(({ claim }) => claim?.status?.phase !== 'Bound');
   if (!found) return undefined;
   const state = gone ? (gone.claim ? 'is being deleted' : 'does not exist') : 'is not bound';
+  if (isOfProject(pod))
+    return {
+      cause: `Its volume ${oneLine(found.name, 253)} ${gone ? state : 'is not there yet'}.`,
+      remedy: gone ? 'Run `skein up` again, or restore it from the trash.' : 'See the problem of that volume.',
+    };
   return {
     cause: `Its PersistentVolumeClaim ${oneLine(found.name, 253)} ${state}.`,
     remedy: gone ? 'Create the claim, or correct its name in the pod.' : CHECK_CLAIM,

@@ -2,7 +2,7 @@
  * Annotations that ask for behaviour which Docker has and Kubernetes lacks. `skein up` writes them; see
  * docs/reference/compose.md.
  */
-import type { SecurityContext } from '../types/core-v1.js';
+import type { ContainerStatus, Pod, SecurityContext } from '../types/core-v1.js';
 import type { ObjectMeta } from '../types/meta-v1.js';
 
 /**
@@ -11,6 +11,8 @@ import type { ObjectMeta } from '../types/meta-v1.js';
 export const ALL_PORTS = 'skein.dev/all-ports';
 /** On a Service: further names for it in its namespace. On a pod: further names for itself in `/etc/hosts`. */
 export const DNS_ALIASES = 'skein.dev/dns-aliases';
+/** On a pod: names for its node's address in its `/etc/hosts`, separated by commas. */
+export const NODE_ALIASES = 'skein.dev/node-aliases';
 /** On a pod: `USER[:GROUP]` in place of the image's user; unlike `runAsUser` it may be a name. */
 export const IMAGE_USER = 'skein.dev/image-user';
 /** On a pod: further groups by their names in the image's `/etc/group`, separated by commas. */
@@ -35,8 +37,8 @@ export const PUBLISHED_PORTS = 'skein.dev/published-ports';
  */
 export const LOCALHOST_PORTS = 'skein.dev/localhost-ports';
 /**
- * `on-failure` on a pod: a container that exits with 0 stays stopped until the machine boots again. The pod does not
- * end.
+ * `on-failure` on a pod: a container that exits with 0 stays stopped until the machine or Docker Engine starts again.
+ * The pod does not end.
  */
 export const RESTART = 'skein.dev/restart';
 /** On a pod with {@link RESTART}: a container that fails again after this many restarts stays stopped too. */
@@ -54,7 +56,10 @@ export const ULIMITS = 'skein.dev/ulimits';
 export const DOCKER_SOCKET = 'skein.dev/docker-socket';
 /** On a pod of a project: the {@link KERNEL_DEVICES} that its containers get, separated by commas. */
 export const DEVICES = 'skein.dev/kernel-devices';
-/** On a pod: the owners of new directories in claims, as JSON such as `{"VOLUME/SUBPATH": "UID:GID"}`. */
+/**
+ * On a pod: the owners of new directories in claims, and of files in volumes that are copied once, as JSON such as
+ * `{"VOLUME/PATH": "UID:GID"}`.
+ */
 export const OWNERS = 'skein.dev/directory-owners';
 
 /**
@@ -84,6 +89,13 @@ export const containerAnnotation = ({ annotations }: ObjectMeta, key: string, co
 export function maxRestartsOf(metadata: ObjectMeta, container: string): number | undefined {
   const text = containerAnnotation(metadata, MAX_RESTARTS, container) ?? '';
   return /^\d{1,10}$/.test(text) ? Number(text) : undefined;
+}
+
+/** Whether the container has exited with 0 or used up its restarts, and the kubelet does not restart it. */
+export function hasStopped({ metadata }: Pod, { name, state, restartCount }: ContainerStatus): boolean {
+  if (!state?.terminated || containerAnnotation(metadata, RESTART, name) === undefined) return false;
+  // A container is also shown as terminated for the moment before its restart.
+  return state.terminated.exitCode === 0 || restartCount >= (maxRestartsOf(metadata, name) ?? Infinity);
 }
 
 export const AWAIT_PORTS_SECONDS = 30;

@@ -23,6 +23,8 @@ export interface ImageSettings {
   readonly Volumes: readonly string[];
   /** Ports in the form `80/tcp`. */
   readonly ExposedPorts: readonly string[];
+  /** Absent for root. */
+  readonly User?: string;
   readonly Healthcheck?: {
     readonly Test: readonly string[];
     readonly Interval: number;
@@ -49,13 +51,19 @@ const textsOf = (value: unknown): string[] =>
 const amountOf = (value: unknown) =>
   typeof value === 'number' && Number.isSafeInteger(value) && value > 0 ? value : 0;
 
+const MAX_USER_LENGTH = 80;
+
+/** `user` is `USER[:GROUP]`. */
+export const isRootUser = (user: string): boolean => ['', '0', 'root'].includes(user.split(':', 1)[0] ?? '');
+
 /** Reads the settings from the `config` section of an image's configuration, or from this function's own result. */
 export function imageSettingsOf(config: unknown): ImageSettings {
-  const { Volumes, ExposedPorts, Healthcheck: check } = isRecord(config) ? config : {};
+  const { Volumes, ExposedPorts, User, Healthcheck: check } = isRecord(config) ? config : {};
   const paths = textsOf(Volumes).map((path) => posix.resolve('/', path));
   return {
     Volumes: [...new Set(paths)].filter((path) => path !== '/').sort(),
     ExposedPorts: textsOf(ExposedPorts).sort(),
+    ...(typeof User === 'string' && !isRootUser(User) && { User: User.slice(0, MAX_USER_LENGTH) }),
     ...(isRecord(check) && {
       Healthcheck: {
         Test: textsOf(check['Test']),

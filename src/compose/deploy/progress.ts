@@ -2,7 +2,7 @@
  * How far one workload is, judged from its status and its pods. Durations are measured on the caller's clock, not by
  * the nodes' timestamps.
  */
-import { maxRestartsOf, RESTART } from '../../api/skein/docker-annotations.js';
+import { hasStopped } from '../../api/skein/docker-annotations.js';
 import type { KubeObject, Stored } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
 import { moveOf } from '../../api/skein/rebalancing.js';
@@ -46,10 +46,7 @@ export const restartsOf = (pod: Pod): number => Math.max(0, ...statusesOf(pod).m
 /** Whether the pod has exited with 0 or used up its restarts, and the kubelet does not restart it. */
 export function isStopped(pod: Pod): boolean {
   const status = statusOf(pod);
-  if (!status?.state?.terminated || pod.metadata.annotations?.[RESTART] === undefined) return false;
-  // A container is also shown as terminated for the moment before its restart.
-  const isLast = status.restartCount >= (maxRestartsOf(pod.metadata, status.name) ?? Infinity);
-  return isLast || status.state.terminated.exitCode === 0;
+  return status !== undefined && hasStopped(pod, status);
 }
 const exitOf = (pod: Pod) => lastExitOf(statusOf(pod));
 const hasStarted = (pod: Pod) => isUp(statusOf(pod)) || exitOf(pod) !== undefined;

@@ -1,4 +1,5 @@
 /** Carries out a plan: each step when those that it depends on are ready, until all are healthy or one fails. */
+import { asHealthCheck } from '../../api/problems/problem.js';
 import type { KubeObject, Stored } from '../../api/object.js';
 import type { Pod, Service } from '../../api/types/core-v1.js';
 import { printable } from '../../base/printable.js';
@@ -235,7 +236,7 @@ export class Rollout {
             ? of === pod.metadata.name
             : kind !== 'Pod' && of.startsWith(workload.metadata.name ?? ''),
       )
-      .map(({ reason, message = '' }) => `${reason}: ${message.trim()}`);
+      .map(({ reason, message = '' }) => `${reason}: ${asHealthCheck(message.trim())}`);
     const log = pod ? await this.logOf(pod, statusOf(pod)?.state?.waiting !== undefined) : [];
     const lines = [...[...new Set(events)].slice(-3), ...log];
     return new DeployError([`${name}: ${text}`, ...lines].map(printable).join('\n    '));

@@ -12,7 +12,7 @@ import { attach, isMounted, pathBelow, type Placement } from './attach.js';
 import { present, type Context, type Draft } from './draft.js';
 import type { Field } from './field.js';
 import { DIRECTORY_ANNOTATION, objectName, shortHash } from './names.js';
-import { noteOwner } from './owners.js';
+import { noteFileOwners, noteOwner } from './owners.js';
 import {
   getsEmptyDirectories,
   projectedFiles,
@@ -202,10 +202,9 @@ function copiedMount(draft: Draft, mount: Field, directories: ProjectDirectories
     : files.filter((one) => posix.basename(one.path) !== DIRECTORY_MARK);
   if (copied.length < files.length) mount.warn('the copy gets empty directories and their modes only after skein down');
   const source = projectedFiles(draft, copied, files.some(isPrivate), placement.readOnly === true);
-  draft.annotate(
-    COPIED_VOLUMES,
-    attach(draft, source, { ...placement, ...present({ subPath: isFile ? name : undefined }) }),
-  );
+  const volume = attach(draft, source, { ...placement, ...present({ subPath: isFile ? name : undefined }) });
+  draft.annotate(COPIED_VOLUMES, volume);
+  noteFileOwners(draft, volume, isFile ? posix.dirname(path) : path, copied);
 }
 
 function attachLocation(draft: Draft, origin: string, location: Location, placement: Placement, options?: Field): void {

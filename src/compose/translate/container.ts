@@ -2,6 +2,7 @@
 import { compareText } from '../../base/text-order.js';
 import { AWAITED_PORTS, MAX_AWAITED_PORTS } from '../../api/skein/docker-annotations.js';
 import { configMapKey } from '../../api/names.js';
+import { NEVER_FAILS, SLEEP_AFTER, START_PERIOD } from '../../api/skein/sleep.js';
 import type { LifecycleHandler } from '../../api/types/core-v1.js';
 import { present, type Draft } from './draft.js';
 import type { Field } from './field.js';
@@ -9,9 +10,6 @@ import type { Listening } from './ports.js';
 
 /** The kubelet expands `$(NAME)` and turns `$$` into `$`. */
 const literal = (text: string) => text.replaceAll('$', () => '$$');
-
-/** Docker never restarts a container for being unhealthy, so the startup probe must not give up. */
-const NEVER = 1_000_000;
 
 export function addProgram({ service, container, pod }: Draft): void {
   const entrypoint = service.get('entrypoint');
@@ -71,7 +69,7 @@ export function addEnvironment(draft: Draft): void {
 function awaitPorts(draft: Draft, { awaited, isNamed }: Listening): void {
   const [port] = awaited;
   if (port === undefined) return;
-  draft.container.startupProbe = { tcpSocket: { port }, periodSeconds: 1, failureThreshold: NEVER };
+  draft.container.startupProbe = { tcpSocket: { port }, periodSeconds: 1, failureThreshold: NEVER_FAILS };
   if (!isNamed) draft.podAnnotations[AWAITED_PORTS] = awaited.slice(0, MAX_AWAITED_PORTS).join();
 }
 
@@ -103,9 +101,11 @@ export function addProbes(draft: Draft, listening: Listening, isAwaitedHealthy: 
   const exec = { command: form === 'CMD' ? words : ['/bin/sh', '-c', ...words] };
   const periodSeconds = seconds('interval', image?.Interval) || 30;
   const timeoutSeconds = seconds('timeout', image?.Timeout) || 30;
-  const failureThreshold = check.get('retries').integer() || Math.min(image?.Retries ?? 0, NEVER) || 3;
+  const failureThreshold = check.get('retries').integer() || Math.min(image?.Retries ?? 0, NEVER_FAILS) || 3;
   const startInterval = seconds('start_interval', image?.StartInterval) || 1;
-  container.startupProbe = { exec, periodSeconds: startInterval, timeoutSeconds, failureThreshold: NEVER };
+  container.startupProbe = { exec, periodSeconds: startInterval, timeoutSeconds, failureThreshold: NEVER_FAILS };
   container.readinessProbe = { exec, periodSeconds, timeoutSeconds, failureThreshold };
-  return seconds('start_period', image?.StartPeriod) + failureThreshold * periodSeconds + timeoutSeconds;
+  const startPeriod = seconds('start_period', image?.StartPeriod);
+  if (startPeriod > 0 && draft.podAnnotations[SLEEP_AFTER]) draft.podAnnotations[START_PERIOD] = String(startPeriod);
+  return startPeriod + failureThreshold * periodSeconds + timeoutSeconds;
 }

@@ -47,6 +47,8 @@ export class Draft {
   image: KnownImage | undefined;
   /** Paths of the machine that hold its data, each with its mount. */
   readonly hostPaths = new Map<string, Field>();
+  /** The owners of copied files, by `VOLUME/PATH`. */
+  readonly fileOwners = new Map<string, string>();
   /** Paths in the container that have a volume although the file names none. */
   readonly unnamedPaths: string[] = [];
   /** The service's placement constraints. */

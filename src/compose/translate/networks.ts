@@ -1,6 +1,6 @@
 /** The names that a service has and looks up. */
 import { isIP } from 'node:net';
-import { DNS_ALIASES, isDnsAlias, MAX_DNS_ALIASES } from '../../api/skein/docker-annotations.js';
+import { DNS_ALIASES, isDnsAlias, MAX_DNS_ALIASES, NODE_ALIASES } from '../../api/skein/docker-annotations.js';
 import { dns1123Label, dns1123Subdomain } from '../../api/names.js';
 import { quote } from '../problems.js';
 import { present, type Context, type Draft } from './draft.js';
@@ -54,7 +54,8 @@ export function addNames(draft: Draft, linked: readonly [string, Field][]): stri
       const [host = '', ip = ''] = item.required().split('=');
       if (isIP(ip)) return [{ ip, hostnames: [host] }];
       if (ip !== 'host-gateway') throw item.error(`${quote(ip)} is not an IP address`);
-      item.warn('host-gateway has no effect: a pod may run on any machine');
+      if (isDnsAlias(host.toLowerCase())) draft.annotate(NODE_ALIASES, host);
+      else item.warn(`has no effect: ${quote(host)} is not a host name`);
       return [];
     });
   if (service.get('dns').isSet)

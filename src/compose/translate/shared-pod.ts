@@ -3,7 +3,13 @@
  * pod.
  */
 import { BACKUP_ANNOTATION } from '../../api/backups/resources.js';
-import { COPIED_VOLUMES, DNS_ALIASES, FILLED_VOLUMES, PER_CONTAINER } from '../../api/skein/docker-annotations.js';
+import {
+  COPIED_VOLUMES,
+  DNS_ALIASES,
+  FILLED_VOLUMES,
+  NODE_ALIASES,
+  PER_CONTAINER,
+} from '../../api/skein/docker-annotations.js';
 import type { Dependency } from './dependencies.js';
 import { present, type Draft } from './draft.js';
 
@@ -38,7 +44,7 @@ function absorb(host: Draft, guest: Draft): void {
       terminationGracePeriodSeconds: Math.max(...[pod, other].map((one) => Number(one.terminationGracePeriodSeconds))),
     }),
   );
-  for (const key of [FILLED_VOLUMES, COPIED_VOLUMES, DNS_ALIASES, BACKUP_ANNOTATION.hostPaths]) {
+  for (const key of [FILLED_VOLUMES, COPIED_VOLUMES, DNS_ALIASES, NODE_ALIASES, BACKUP_ANNOTATION.hostPaths]) {
     const list = guest.podAnnotations[key];
     if (list !== undefined) host.annotate(key, list);
   }

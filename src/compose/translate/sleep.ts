@@ -17,3 +17,24 @@ export function addSleep({ service, run, pod, host, podAnnotations }: Draft): vo
     'files outside volumes are lost at each sleep, and timers in the container do not run while it sleeps',
   );
 }
+
+/** Servers that open their port before they can answer, by the last part of their image's name. */
+const HEALTH_CHECKS: readonly (readonly [image: RegExp, test: string])[] = [
+  [/^(?:postgres|postgis|pgvector|timescaledb)$/, 'pg_isready -h 127.0.0.1'],
+  [/^redis$/, 'redis-cli ping | grep -qE "PONG|NOAUTH"'],
+  [/^valkey$/, 'valkey-cli ping | grep -qE "PONG|NOAUTH"'],
+  [/^mariadb$/, 'mariadb-admin ping -h 127.0.0.1'],
+  [/^mysql$/, 'mysqladmin ping -h 127.0.0.1'],
+  [/^mongo$/, 'mongosh --quiet --eval "db.runCommand({ping: 1})"'],
+];
+
+/** Comes after the probes. */
+export function adviseHealthCheck({ service, container, podAnnotations }: Draft): void {
+  if (!podAnnotations[SLEEP_AFTER] || container.readinessProbe) return;
+  const [reference = ''] = (service.get('image').text() ?? '').split('@', 1);
+  const [name = ''] = reference.slice(reference.lastIndexOf('/') + 1).split(':', 1);
+  const [, test] = HEALTH_CHECKS.find(([image]) => image.test(name)) ?? [];
+  if (test === undefined) return;
+  const advice = `Add \`healthcheck: {test: '${test}'}\``;
+  service.warn(`it sleeps and has no health check, so its first client may come while it is still starting. ${advice}`);
+}

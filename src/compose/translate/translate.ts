@@ -37,7 +37,7 @@ import { separated } from './restored-copy.js';
 import { runOf } from './run.js';
 import { checkGuest, joinGuests, podDependencies } from './shared-pod.js';
 import { workloadOf } from './workload.js';
-import { addSleep } from './sleep.js';
+import { addSleep, adviseHealthCheck } from './sleep.js';
 
 const MAX_SERVICES = 200;
 const MAX_ERRORS = 20;
@@ -188,6 +188,7 @@ function draftAll(context: Context, dependencies: Dependencies, builds: readonly
     addSleep(draft);
     addMounts(draft, directories, drafts);
     const unhealthySeconds = addProbes(draft, reach, isAwaited('service_healthy'));
+    adviseHealthCheck(draft);
     if (host) checkGuest(draft, host);
     host?.guests.push(draft);
     return { draft, image, aliases, unhealthySeconds, ...membership, ...reach };

@@ -2,7 +2,7 @@
 import { parseAddress, quoted } from '../../base/ip-address.js';
 import { hostsEntry, isNameserver, isResolverOption, isResolverWord } from '../../platform/host/resolver-files.js';
 import type { Stored } from '../../api/object.js';
-import { dnsAliasesOf } from '../../api/skein/docker-annotations.js';
+import { annotatedList, dnsAliasesOf, MAX_DNS_ALIASES, NODE_ALIASES } from '../../api/skein/docker-annotations.js';
 import type { Pod } from '../../api/types/core-v1.js';
 
 export interface DnsSettings {
@@ -94,6 +94,7 @@ export function hostsFile(
   hostname: string,
   domain: string,
   nodeHosts: string,
+  nodeAddress?: string,
 ): string {
   const names = [...(domain ? [`${hostname}.${domain}`] : []), hostname, ...dnsAliasesOf(pod.metadata)];
   const lines = pod.spec?.hostNetwork
@@ -108,7 +109,9 @@ export function hostsFile(
         'fe00::2\tip6-allrouters',
         ...ips.flatMap((ip) => hostsEntry(ip, names)),
       ];
-  const aliases = pod.spec?.hostAliases ?? [];
+  const ofNode = annotatedList(pod.metadata, NODE_ALIASES).slice(0, MAX_DNS_ALIASES);
+  const node = nodeAddress !== undefined && ofNode.length > 0 ? [{ ip: nodeAddress, hostnames: ofNode }] : [];
+  const aliases = [...(pod.spec?.hostAliases ?? []), ...node];
   if (aliases.length > 0) {
     lines.push('', '# Entries added by HostAliases.');
     for (const { ip, hostnames = [] } of aliases) lines.push(...hostsEntry(ip, hostnames));

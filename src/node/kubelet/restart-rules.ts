@@ -40,16 +40,27 @@ const FINISHED = 'skein.dev/finished';
 
 export const retriesOf = ({ annotations }: Container): number => Number(annotations[NOTE.retries]) || 0;
 
+interface Era {
+  readonly bootId?: string | undefined;
+  readonly engineStartedAtMs?: number | undefined;
+}
+
 /**
  * Marks an exited container that has done its work or used up its restarts, and gives any other the {@link retriesOf}
- * of its next run. An exit in an earlier boot counts as neither. `isOwnExit` is false if the container ended because it
- * lost its sandbox or its volume.
+ * of its next run. An exit in an earlier boot or before the engine's start counts as neither, because a shutdown may
+ * have caused it. `isOwnExit` is false if the container ended because it lost its sandbox or its volume.
  */
-export function withFinish(pod: Pod, container: Container, isOwnExit: boolean, bootId = ''): Container {
+export function withFinish(
+  pod: Pod,
+  container: Container,
+  isOwnExit: boolean,
+  { bootId = '', engineStartedAtMs = 0 }: Era,
+): Container {
   const { exitCode, name, annotations } = container;
   if (annotations[NOTE.boot] === undefined) return container;
   const marked = (notes: object) => ({ ...container, annotations: { ...annotations, ...notes } });
-  if (annotations[NOTE.boot] !== bootId) return marked({ [NOTE.retries]: '0' });
+  if (annotations[NOTE.boot] !== bootId || container.finishedAtMs < engineStartedAtMs)
+    return marked({ [NOTE.retries]: '0' });
   if (exitCode !== 0 && !isOwnExit) return container;
   const retries = retriesOf(container);
   const isLast = exitCode === 0 || retries >= (maxRestartsOf(pod.metadata, name) ?? Infinity);

@@ -1,5 +1,12 @@
 import assert from 'node:assert/strict';
-import { SLEEP_AFTER } from '../../../src/api/skein/sleep.js';
+import {
+  MAY_SLEEP,
+  SLEEP_AFTER,
+  sleepLabels,
+  WAKE_SECONDS,
+  wakeMsIn,
+  wakeTimeoutMs,
+} from '../../../src/api/skein/sleep.js';
 import { FieldErrors } from '../../../src/api/validation/field-errors.js';
 import { validatePodAnnotations } from '../../../src/api/validation/pod-annotations.js';
 import { translated } from './project.js';
@@ -26,6 +33,31 @@ describe('x-skein.sleep_after', () => {
     const result = project({ sleep_after: '1m' }, { network_mode: 'host' });
     assert.equal(annotationOf(result), undefined);
     assert.match(result.warnings.join(), /has no effect with the host's network/);
+  });
+
+  it('gives a wake the start period of the health check, and an Ingress the time for it', () => {
+    const healthcheck = { test: 'true', start_period: '2m', interval: '5s', timeout: '1s', retries: 3 };
+    const { template } = project({ sleep_after: '1m' }, { healthcheck }).all('Deployment')[0].spec;
+    assert.equal(wakeTimeoutMs(template), 136_000);
+    assert.equal(wakeMsIn(sleepLabels([template])), 136_000);
+    assert.equal(
+      wakeTimeoutMs(project({ sleep_after: '1m' }, { ports: [80] }).all('Deployment')[0].spec.template),
+      60_000,
+    );
+    assert.equal(wakeMsIn({ [MAY_SLEEP]: 'true', [WAKE_SECONDS]: '1e99' }), 600_000);
+  });
+
+  it('advises a health check for a database that has none', () => {
+    const warningsOf = (more: object, sleep_after = '1m') => project({ sleep_after }, more).warnings.join();
+    assert.match(warningsOf({ image: 'registry.test:5000/library/postgres:17' }), /Add `healthcheck: .*pg_isready/);
+    assert.match(warningsOf({ image: 'redis' }), /redis-cli ping/);
+    for (const text of [
+      warningsOf({ image: 'postgres', healthcheck: { test: 'pg_isready' } }),
+      warningsOf({ image: 'postgres' }, ''),
+      warningsOf({ image: 'redis/redisinsight' }),
+      warningsOf({ image: 'postgrest/postgrest' }),
+    ])
+      assert.doesNotMatch(text, /health check/);
   });
 
   it('refuses the durations that admission refuses', () => {

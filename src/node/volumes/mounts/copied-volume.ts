@@ -3,11 +3,12 @@
  * touched again.
  */
 import { chmod, chown, lstat, mkdir, rename, rm } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { DIRECTORY_MARK, FILE_PART } from '../../../api/skein/docker-annotations.js';
 import { unlessMissing } from '../../../base/expected-errors.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { writeWithMode, type FilePayload } from './atomic-writer.js';
+import { namedOwner } from './named-owners.js';
 import { relativeSegments } from '../safe-paths.js';
 import { VolumeError } from '../volume-error.js';
 
@@ -23,13 +24,17 @@ function joined(payload: ReadonlyMap<string, FilePayload>): Map<string, FilePayl
   return files;
 }
 
-/** The files belong to the user that the pod's first container runs as, if the pod names one. */
+/**
+ * The last part of `path` is the volume's name. A file belongs to the owner that the pod names for it, or else to the
+ * user that its first container runs as, if the pod names one.
+ */
 export async function copyOnce(
   path: string,
-  { spec }: Pod,
+  pod: Pod,
   payload: () => Promise<ReadonlyMap<string, FilePayload> | undefined>,
 ): Promise<void> {
   if (await lstat(path).catch(unlessMissing)) return;
+  const { spec } = pod;
   const { runAsUser, runAsGroup = -1 } = { ...spec?.securityContext, ...spec?.containers[0]?.securityContext };
   const fresh = `${path}.new`;
   await rm(fresh, { recursive: true, force: true });
@@ -45,8 +50,11 @@ export async function copyOnce(
     for (let count = segments.length - Number(isMark); count > 0; count--)
       made.add(join(fresh, ...segments.slice(0, count)));
   }
-  if (runAsUser !== undefined && process.geteuid?.() === 0)
-    for (const one of made) await chown(one, runAsUser, runAsGroup);
+  for (const one of process.geteuid?.() === 0 ? made : []) {
+    const named = namedOwner(pod, join(basename(path), relative(fresh, one)), (text) => new VolumeError(text));
+    if (named) await chown(one, ...named);
+    else if (runAsUser !== undefined) await chown(one, runAsUser, runAsGroup);
+  }
   await chmod(fresh, 0o777);
   await rename(fresh, path);
 }

@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import type { Stored } from '../../../../src/api/object.js';
 import { allRules } from '../../../../src/api/problems/rules.js';
+import { PROJECT_LABEL, SERVICE_LABEL } from '../../../../src/api/skein/compose-labels.js';
+import { MAX_RESTARTS, RESTART } from '../../../../src/api/skein/docker-annotations.js';
 import type { Pod, PodStatus } from '../../../../src/api/types/core-v1.js';
 import { podProblem } from '../../../../src/api/problems/pods.js';
 import { objectProblems } from '../../../../src/api/problems/objects.js';
@@ -161,5 +163,86 @@ describe('what is wrong in a cluster', () => {
     };
     const [found] = objectProblems({ ...none, services: [stored(service)] }, NOW);
     assert.match(found?.cause ?? '', /app=sohp/);
+  });
+});
+
+describe('the problems of a Compose project', () => {
+  const labels = { [PROJECT_LABEL]: 'team', [SERVICE_LABEL]: 'web' };
+  const metadata = {
+    name: 'web',
+    namespace: 'team',
+    uid: 'w',
+    resourceVersion: '1',
+    creationTimestamp: ago(900),
+    labels,
+  };
+  const NOTHING = { pods: [], deployments: [], jobs: [], services: [], warnings: [] };
+  const unready = {
+    phase: 'Running',
+    conditions: [{ type: 'Ready', status: 'False', lastTransitionTime: ago(600) }],
+  } as const;
+  const ended = (exitCode: number) => ({ terminated: { exitCode, finishedAt: ago(20) } });
+  const stuck = {
+    metadata,
+    status: { conditions: [{ type: 'Progressing', status: 'False', reason: 'ProgressDeadlineExceeded' }] },
+  };
+
+  it('are none for a service that has done its work, and say so if it has failed for good', () => {
+    function problemsAfter(exitCode: number): string[] {
+      const more = {
+        labels: { ...labels, 'pod-template-hash': 'h' },
+        annotations: { [RESTART]: 'on-failure', [MAX_RESTARTS]: '0' },
+        ownerReferences: [{ apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'web-h', uid: 'r', controller: true }],
+      };
+      const pods = [
+        pod('web-h-1', { ...unready, conditions: [...unready.conditions], ...container(ended(exitCode)) }, more),
+      ];
+      return objectProblems({ ...NOTHING, pods, deployments: [stuck] }, NOW).map(({ cause }) => cause);
+    }
+    assert.deepEqual(problemsAfter(0), []);
+    assert.match(
+      problemsAfter(3).join(),
+      /^Container app exited with code 3, and its restart policy allows no further restart.$/,
+    );
+  });
+
+  it('speak of nothing that its file does not have', () => {
+    const refusals = [
+      'Insufficient memory',
+      'node(s) had untolerated taint {node.kubernetes.io/memory-pressure: }',
+      "node(s) didn't match Pod's node affinity/selector",
+      "node(s) didn't have free ports for the requested pod ports",
+      "node(s) didn't match pod anti-affinity rules",
+      "node(s) didn't satisfy existing pods anti-affinity rules",
+      "node(s) didn't match pod affinity rules",
+      "node(s) didn't match pod topology spread constraints",
+      "node(s) didn't find available persistent volumes to bind",
+      'node(s) did not have enough free storage',
+    ];
+    const statuses: PodStatus[] = [
+      ...refusals.map((text) => pending(`0/1 nodes are available: 1 ${text}.`)),
+      ...[0, 1, 137].map((code) => container({ waiting: { reason: 'CrashLoopBackOff' } }, ended(code))),
+      { ...unready, conditions: [...unready.conditions] },
+      { phase: 'Failed', reason: 'Evicted' },
+    ];
+    const checked = pod('db', { ...unready, conditions: [...unready.conditions] }, { labels });
+    checked.spec!.containers[0]!.readinessProbe = { exec: { command: ['false'] } };
+    const seen = {
+      pods: [checked, ...statuses.map((status, index) => pod(`p${index}`, status, { labels }))],
+      deployments: [stuck],
+      jobs: [{ metadata, status: { conditions: [{ type: 'Failed', status: 'True' }] } }],
+      services: [{ metadata, spec: { selector: { [SERVICE_LABEL]: 'other' } } }],
+      claims: [{ metadata, status: { phase: 'Lost' as const } }],
+      warnings: [],
+    };
+    for (const { spec } of seen.pods) delete spec!.nodeName;
+    const texts = objectProblems(seen, NOW).map(({ summary, cause, remedy }) => `${summary}. ${cause} ${remedy}`);
+    assert.equal(texts.length, statuses.length + 5);
+    const foreign = /selector|label|probe|affinity|taint|tolerat|topology|Service|Job|Claim|class|requests|backoff/;
+    assert.deepEqual(
+      texts.filter((text) => foreign.test(text)),
+      [],
+    );
+    assert.ok(texts.some((text) => text.includes('Its health check does not succeed')));
   });
 });

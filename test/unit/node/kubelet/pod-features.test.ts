@@ -124,6 +124,15 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
       assert.equal(created.length, 3);
     });
 
+    it('starts a container again that exited with 0 before the engine started', async () => {
+      programs = ({ attempt }) => (attempt < 2 ? { exitAfterMs: 1_000, exitCode: 0 } : {});
+      await annotated({ 'skein.dev/restart': 'on-failure' });
+      await pass(20);
+      Object.assign(features, { startedAtMs: clock.nowMs() });
+      await pass(200);
+      assert.deepEqual([created.length, statusOf().state?.terminated?.exitCode], [2, 0]);
+    });
+
     it('leaves a container stopped when its restarts are used up, and counts again after a reboot', async () => {
       programs = () => ({ exitAfterMs: 1_000, exitCode: 3 });
       await annotated({ 'skein.dev/restart': 'on-failure', 'skein.dev/max-restarts': '2' });
