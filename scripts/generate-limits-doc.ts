@@ -67,7 +67,7 @@ const ROWS: Record<string, Record<string, string>> = {
     '`tailLines`': 'node/logs/logs-server MAX_TAIL',
     'Streams of a SPDY': 'node/kubelet/streaming/spdy/session MAX_STREAMS',
     'Held packets': 'api/skein/sleep MAX_HELD_PACKETS',
-    'Time for a wake': 'api/skein/sleep WAKE_TIMEOUT_MS',
+    'Time for a wake': 'api/skein/sleep WAKE_TIMEOUT_MS.least WAKE_TIMEOUT_MS.most',
     'Forwarded connections': 'node/runtime/port-forward MAX_RELAYS.ofPod MAX_RELAYS.ofNode',
     'Wait until a machine': 'features/reboots/round LIMITS_MS.waiting',
     'A drain': 'features/reboots/round LIMITS_MS.draining',

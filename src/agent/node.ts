@@ -102,7 +102,7 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
     { nodes, runtime, volumes: { ...volumes, claims: features.claims }, networking, logs, facts, onStatusChange },
     settings,
   );
-  const attached = features.attach({ kubelet, images, volumes });
+  const attached = features.attach({ kubelet, images, volumes, memory: eviction.memory });
   const shutdown = createNodeShutdown(deps, { kubelet, registration, nodes, volumes, roles }, { ...config, nodeName });
   status.on('change', () => registration.refresh());
   const handlers = {

@@ -2,6 +2,7 @@
 import type { Service } from '../base/lifecycle.js';
 import type { NodeHandlers } from '../client/node-calls/calls.js';
 import type { ImageManager } from '../node/images/image-manager.js';
+import type { NodeMemory } from '../node/kubelet/eviction/node-memory.js';
 import type { Kubelet } from '../node/kubelet/kubelet.js';
 import type { NodeDeps } from '../node/kubelet/node-kubelet.js';
 import type { Runtime } from '../node/runtime/runtime.js';
@@ -18,6 +19,7 @@ export interface NodeParts {
   readonly kubelet: Pick<Kubelet, 'running' | 'findByUid' | 'sleep'>;
   readonly images: ImageManager;
   readonly volumes: NodeVolumes;
+  readonly memory: NodeMemory;
 }
 
 export interface NodeFeature extends Partial<KubeletInputs> {

@@ -5,13 +5,15 @@ import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
 import { ipFamilyOf, type IpFamily } from '../../base/ip-address.js';
 import { turnsOf } from '../../base/turns.js';
+import { sampleFlows } from '../../node/kubelet/eviction/table-gauges.js';
 import { runOrThrow } from '../../platform/host/command.js';
 import { launchedCommand } from '../../platform/host/launcher.js';
 import { nativeProgram } from '../../platform/host/native.js';
 import { putProgram } from '../../platform/host/put-program.js';
 import { Holder, HolderError, type HolderListener, type Packet } from './holder.js';
 import { countsIn, planRules, PROBE_SOURCE, type WantedRules } from './rules.js';
-import { readSocketTables, socketsIn, type Sockets } from './sockets.js';
+import { swallowsSignals } from './shells.js';
+import { readSocketTables, socketsIn, sourcesIn, type Sockets } from './sockets.js';
 
 /** Calls of `apply`, `bind` and `close` must not overlap. */
 export interface Kernel {
@@ -23,6 +25,10 @@ export interface Kernel {
   release(packets: readonly Packet[]): void;
   /** The work counts against the namespace's share of the agent's thread. */
   socketsOf(pid: number, namespace: string): Promise<Sockets>;
+  /** Some of those who have lately connected to that address. */
+  sourcesOf(address: string): Promise<readonly string[]>;
+  /** Whether a stop signal for that process would not reach the program that it runs. */
+  swallowsSignals(pid: number): Promise<boolean>;
   /** Leaves the rules. Packets for a queue are dropped from now on, and their clients send them again. */
   close(): Promise<void>;
 }
@@ -83,6 +89,14 @@ export class LinuxKernel implements Kernel {
   async socketsOf(pid: number, namespace: string): Promise<Sockets> {
     const tables = await readSocketTables(pid);
     return turnsOf(this.deps.clock).run(`namespace ${namespace}`, () => socketsIn(tables));
+  }
+
+  async sourcesOf(address: string): Promise<readonly string[]> {
+    return sourcesIn(await sampleFlows('/proc', launchedCommand), address);
+  }
+
+  swallowsSignals(pid: number): Promise<boolean> {
+    return swallowsSignals(pid);
   }
 
   async close(): Promise<void> {

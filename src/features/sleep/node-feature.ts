@@ -12,7 +12,7 @@ import type { Sleeper } from './sleeper.js';
 export const createNodeSleep =
   (ruleEvents: { onChange(listener: () => void): Cancel } | undefined): CreateNodeFeature =>
   (deps, { nodeName, dataDir }) => ({
-    attach({ kubelet }) {
+    attach({ kubelet, memory }) {
       const directory = join(dataDir, 'sleep');
       let sleeper: Sleeper | undefined;
       let loaded: Promise<Sleeper> | undefined;
@@ -21,7 +21,8 @@ export const createNodeSleep =
       async function load(): Promise<Sleeper> {
         const [{ Sleeper }, { LinuxKernel }] = await Promise.all([import('./sleeper.js'), import('./kernel.js')]);
         const kernel = ruleEvents && new LinuxKernel(deps, directory);
-        sleeper = new Sleeper({ ...deps, kernel, pods: kubelet.sleep }, nodeName);
+        sleeper = new Sleeper({ ...deps, kernel, memory, pods: kubelet.sleep }, nodeName);
+        memory.relieve = () => sleeper?.relieve() ?? false;
         ignoreRules = ruleEvents?.onChange(() => sleeper?.refresh());
         return sleeper;
       }

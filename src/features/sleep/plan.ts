@@ -5,10 +5,11 @@ import { maySleep } from '../../api/skein/sleep.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { parseAddress, type IpAddress } from '../../base/ip-address.js';
 import { parseIp } from '../../base/ipv4.js';
+import type { Container } from '../../node/runtime/runtime.js';
 import { isOutdated } from '../../node/kubelet/container-notes.js';
 import { instancesOf, isTerminalPhase, newestSandbox, podContainers } from '../../node/kubelet/pod-model.js';
 import type { SyncedPod } from '../../node/kubelet/pod-sleep.js';
-import { isDormant, stillStopping } from '../../node/kubelet/sleep-record.js';
+import { isDormant, stillStopping, wasSpared, writesToVolume } from '../../node/kubelet/sleep-record.js';
 
 /** Why such a pod never sleeps. */
 export function obstacleOf(pod: Pod): string | undefined {
@@ -52,6 +53,8 @@ export const canFallAsleep = (synced: SyncedPod): boolean =>
 export function causeToWake({ pod, sleep, observed }: SyncedPod): string | undefined {
   if (sleep?.phase !== 'asleep') return 'its node';
   if (!maySleep(pod)) return 'the removal of its annotation';
+  const spared = sleep.runs.find(({ isSpared }) => isSpared);
+  if (spared) return `container ${spared.name}, which did not stop`;
   const changed = podContainers(pod).find(({ spec }) => {
     const [newest] = instancesOf(observed, spec.name);
     const run = sleep.runs.find(({ name }) => name === spec.name);
@@ -66,3 +69,28 @@ export function causeToWake({ pod, sleep, observed }: SyncedPod): string | undef
 const FIRST_EPHEMERAL_PORT = 32_768;
 
 export const isFixedPort = (port: string): boolean => Number.parseInt(port, 10) < FIRST_EPHEMERAL_PORT;
+
+/** Whether any client could know one of these ports. A socket that only sends datagrams has a port too. */
+export function canBeReached({ spec }: Pod, listening: ReadonlySet<string>): boolean {
+  const containers = [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
+  const declared = containers.flatMap(({ ports = [] }) => ports.map((one) => `${one.containerPort}/${one.protocol}`));
+  return [...listening].some((port) => port.endsWith('/TCP') || isFixedPort(port) || declared.includes(port));
+}
+
+/** The running containers that a sleep must not kill. */
+export const writersOf = ({ pod, observed }: SyncedPod): Container[] =>
+  observed.containers.filter(({ name, state }) => state === 'running' && writesToVolume(pod, name));
+
+/** The container that has ignored its stop signal at the last attempt. It is not asked again. */
+export const deafContainerOf = (synced: SyncedPod): Container | undefined =>
+  writersOf(synced).find(({ id }) => wasSpared(synced.sleep, id));
+
+/** Whether a pod that has just woken can stop again: each of its containers runs, and none ignores its signal. */
+export const canGoBack = (synced: SyncedPod): boolean =>
+  maySleep(synced.pod) &&
+  !deafContainerOf(synced) &&
+  stillStopping(synced.sleep, synced.observed).length === 0 &&
+  podContainers(synced.pod).every(({ spec, kind }) => {
+    const isRunning = instancesOf(synced.observed, spec.name)[0]?.state === 'running';
+    return isRunning === (kind === 'app' || kind === 'sidecar');
+  });

@@ -29,8 +29,8 @@ export interface Section {
 
 export interface Services {
   endpointsOf(target: Target): readonly Endpoint[];
-  /** Whether a connection may have to wait for a pod to wake. */
-  maySleep?(target: Target): boolean;
+  /** How long a connection may have to wait for a pod to wake; 0 if none sleeps. */
+  wakeMs?(target: Target): number;
   /** One address for the whole Service. */
   addressOf(target: Target): Endpoint | undefined;
 }
@@ -40,8 +40,18 @@ const MAX_BYTES_PER_OBJECT = 2 * 1024 * 1024;
 export const digest = (value: unknown): string =>
   createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 20);
 
-/** With its three retries, HAProxy outlasts the longest wake. A route's own timeout comes later, and overrides this. */
-const AWAIT_WAKE = conf`timeout connect 20s`;
+const USUAL_RETRIES = 3;
+/** The kernel gives up a connection attempt after 127 s. */
+const LONGEST_ATTEMPT_SECONDS = 120;
+
+/** With its retries, HAProxy outlasts the wake. A route's own timeout comes later, and overrides this. */
+function awaitWake(wakeMs: number): Fragment[] {
+  if (wakeMs === 0) return [];
+  const seconds = Math.min(Math.ceil(wakeMs / 1000 / USUAL_RETRIES), LONGEST_ATTEMPT_SECONDS);
+  const retries = Math.ceil(wakeMs / 1000 / seconds);
+  return [conf`timeout connect ${seconds}s`, ...(retries > USUAL_RETRIES ? [conf`retries ${retries}`] : [])];
+}
+
 const TLS = conf` ssl verify none sni req.hdr(host)`;
 const PROTOCOLS = { http: EMPTY, h2c: conf` proto h2`, https: TLS, h2: conf`${TLS} alpn h2` } as const;
 
@@ -107,7 +117,8 @@ export class Backends {
   private section(owner: string, id: Fragment, build: () => SectionParts): Fragment {
     if (this.sections.has(id.text)) return id;
     const { head, rules: own, targets, serverOptions = EMPTY } = build();
-    const rules = targets?.some((target) => this.services.maySleep?.(target)) ? [AWAIT_WAKE, ...own] : own;
+    const wakeMs = (targets ?? []).reduce((most, target) => Math.max(most, this.services.wakeMs?.(target) ?? 0), 0);
+    const rules = [...awaitWake(wakeMs), ...own];
     const endpoints = targets && weighted(targets, (target) => this.services.endpointsOf(target));
     const slots = endpoints ? slotsOf(endpoints, this.running.get(id.text)?.slots) : [];
     const servers = slots.map(({ endpoint, weight }, i) => {

@@ -26,7 +26,7 @@ import {
 } from '../../api/resource.js';
 import type { ConfigMap, Service } from '../../api/types/core-v1.js';
 import type { Gateway } from '../../api/types/gateway-v1.js';
-import { MAY_SLEEP } from '../../api/skein/sleep.js';
+import { wakeMsIn } from '../../api/skein/sleep.js';
 import type { Client } from '../../client/client.js';
 import { Informer } from '../../client/informer.js';
 import type { IsQuarantined, ObjectSteps } from '../../client/shared-work.js';
@@ -192,10 +192,10 @@ export class RoutingSources implements Running {
     return usableEndpoints(found, slices, this.options.nodeName).flatMap((one) => endpointAt(one.ip, one.port) ?? []);
   }
 
-  maySleep({ service }: Target): boolean {
+  wakeMs({ service }: Target): number {
     return this.caches.slices
       .byIndex(BY_SERVICE, service)
-      .some(({ metadata }) => metadata.labels?.[MAY_SLEEP] === 'true');
+      .reduce((most, { metadata }) => Math.max(most, wakeMsIn(metadata.labels)), 0);
   }
 
   /** The Service's cluster IP, or its first pod if it has none. */

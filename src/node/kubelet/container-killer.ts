@@ -9,6 +9,7 @@ import type { EndpointDrain } from './endpoint-drain.js';
 import { runHook } from './hooks.js';
 import type { Action } from './plan.js';
 import { podContainers } from './pod-model.js';
+import type { PodSleep } from './pod-sleep.js';
 import type { PodState } from './pod-state.js';
 import { keepsData } from './leaving-data.js';
 
@@ -18,6 +19,7 @@ export interface KillerDeps {
   readonly log: Logger;
   readonly event: (pod: Pod, type: EventType, reason: string, message: string, container?: string) => void;
   readonly again: (uid: string) => void;
+  readonly sleep: Pick<PodSleep, 'spare'>;
   readonly probeSource?: (uid: string) => string | undefined;
   /** Without a drain, containers are asked to stop immediately. */
   readonly endpointDrain?: Pick<EndpointDrain, 'of'>;
@@ -57,7 +59,7 @@ export class ContainerKiller {
 
   private async end(
     state: PodState,
-    { container, graceSeconds, after }: Extract<Action, { type: 'kill' }>,
+    { container, graceSeconds, after, isSpared }: Extract<Action, { type: 'kill' }>,
     first: boolean,
   ): Promise<void> {
     const { clock, runtime, event } = this.deps;
@@ -87,6 +89,10 @@ export class ContainerKiller {
     await unasked;
     const left = () => graceSeconds - Math.round((clock.monotonicMs() - began) / 1000);
     await this.turn(after, left());
+    if (isSpared) {
+      const hasEnded = await runtime.askToStop(container.id, Math.max(MIN_GRACE_SECONDS, left()));
+      return hasEnded ? undefined : this.deps.sleep.spare(state, container.id);
+    }
     // Nobody waits for what it would say of its end.
     if (graceSeconds === 0 && state.removed && !keepsData(state.pod)) return runtime.removeContainer(container.id);
     await runtime.stopContainer(container.id, graceSeconds === 0 ? 0 : Math.max(MIN_GRACE_SECONDS, left()));

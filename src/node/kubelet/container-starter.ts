@@ -118,10 +118,10 @@ export class ContainerStarter {
   }
 
   /** The new sandbox; undefined when it could not be made. */
-  async runSandbox(state: PodState, attempt: number): Promise<Sandbox | undefined> {
+  async runSandbox(state: PodState, attempt: number, replaces?: string): Promise<Sandbox | undefined> {
     const { pod } = state;
     const { runtime, node } = this.deps;
-    if (attempt > 0 && newestSandbox(state.observed)) {
+    if (attempt > 0 && replaces === undefined && newestSandbox(state.observed)) {
       const text = 'Pod sandbox changed, it will be killed and re-created.';
       this.deps.event(pod, 'Normal', 'SandboxChanged', text);
     }
@@ -151,6 +151,7 @@ export class ContainerStarter {
       const sandbox = await runtime.runSandbox({
         ...identityOf(pod),
         attempt,
+        ...(replaces !== undefined && { replaces }),
         hostname: kernelHostnameOf(pod, node.nodeName, node.clusterDns.domain),
         hostNetwork: pod.spec?.hostNetwork ?? false,
         hostPid: pod.spec?.hostPID ?? false,
@@ -393,7 +394,7 @@ export class ContainerStarter {
     const nodeHosts = pod.spec?.hostNetwork ? await readFile('/etc/hosts', 'utf8').catch(() => '') : '';
     const hostname = hostnameOf(pod, nodeName);
     const ips = newestSandbox(state.observed)?.ips ?? [];
-    const text = hostsFile(pod, ips, hostname, domainOf(pod, clusterDns.domain), nodeHosts);
+    const text = hostsFile(pod, ips, hostname, domainOf(pod, clusterDns.domain), nodeHosts, this.deps.node.hostIps[0]);
     return this.deps.volumes.write(state.uid, 'etc-hosts', text, 0o644);
   }
 

@@ -8,7 +8,7 @@
  * | finished (phase or verdict)  | stop         | kill what still runs, then give its volumes back                  |
  * | suspended                    | stop         | kill, then release its claims; start nothing                      |
  * | wished, no ready sandbox     | recreate    | kill what belongs to the old one                                  |
- * | asleep                       | keep         | kill; start nothing until all have stopped and the pod is woken   |
+ * | asleep                       | renew        | stop; start nothing until all have stopped and the pod is woken   |
  * | wished, sandbox ready        | keep         | init in order, then sidecars gate by started, then app containers |
  */
 import type { Stored } from '../../api/object.js';
@@ -29,7 +29,7 @@ import {
   type PodContainer,
 } from './pod-model.js';
 import { hasFinished, isSuperseded, restartsAfter, retriesOf } from './restart-rules.js';
-import { nextWakes, stillStopping, type Sleep } from './sleep-record.js';
+import { hasUsedSandbox, nextWakes, stillStopping, writesToVolume, type Sleep } from './sleep-record.js';
 
 /** What probes say of a container, by its runtime id. */
 export interface ProbeResults {
@@ -109,7 +109,8 @@ export interface PlanInput {
 }
 
 export type Action =
-  | { readonly type: 'run-sandbox'; readonly attempt: number }
+  /** It takes over the addresses of the sandbox that it `replaces`, which is then removed. */
+  | { readonly type: 'run-sandbox'; readonly attempt: number; readonly replaces?: string }
   | { readonly type: 'stop-sandbox'; readonly id: string }
   | { readonly type: 'remove-sandbox'; readonly id: string }
   | {
@@ -133,6 +134,8 @@ export type Action =
       readonly message: string;
       /** Ids of containers whose end it waits for while there is grace left. */
       readonly after: readonly string[];
+      /** It only gets its stop signal, and keeps running if it ignores that. */
+      readonly isSpared?: boolean;
     }
   | { readonly type: 'remove-container'; readonly id: string }
   /** A back-off is in effect: notify the user (periodically). */
@@ -164,12 +167,22 @@ export function planPod(input: PlanInput): Plan {
   if (input.suspension) return planSuspension(input, input.suspension);
   const sandbox = newestSandbox(observed);
   if (!sandbox || sandbox.state !== 'ready') return planSandbox(input, sandbox);
-  const stopping = stillStopping(input.sleep, observed);
-  if (stopping.length > 0 || input.sleep?.phase === 'asleep') {
-    const kills = killAll(pod, stopping, graceOf(pod)).filter(({ container }) => !input.killing.has(container.id));
-    return { actions: [...kills, ...sleepRemovals(observed)], wakeAtMs: undefined, finished: false };
-  }
-  return new RunningPlan(input, sandbox).make();
+  const actions = planSleep(input, sandbox);
+  return actions ? { actions, wakeAtMs: undefined, finished: false } : new RunningPlan(input, sandbox).make();
+}
+
+/** Undefined if no sleep keeps the containers from running. */
+function planSleep({ pod, observed, sleep, killing }: PlanInput, sandbox: Sandbox): Action[] | undefined {
+  if (hasUsedSandbox(pod, sleep, observed, sandbox.id))
+    return [{ type: 'run-sandbox', attempt: sandbox.attempt + 1, replaces: sandbox.id }];
+  const stopping = stillStopping(sleep, observed);
+  if (stopping.length === 0 && sleep?.phase !== 'asleep') return undefined;
+  const stops = killAll(pod, stopping, graceOf(pod))
+    .filter(({ container }) => !killing.has(container.id))
+    .map((stop) => (writesToVolume(pod, stop.container.name) ? { ...stop, isSpared: true } : stop));
+  // An agent that died while it replaced the sandbox has left both.
+  const replaced = observed.sandboxes.filter(({ id }) => id !== sandbox.id);
+  return [...stops, ...sleepRemovals(observed), ...replaced.map(({ id }): Action => ({ type: 'remove-sandbox', id }))];
 }
 
 /** Seconds a pod may take to end. */
@@ -365,6 +378,7 @@ class RunningPlan {
       return this.start(container, newest.attempt, Number(newest.annotations[NOTE.backoffMs] ?? 0) || 0);
     }
     if (newest.sandboxId === this.sandbox.id && !restartsAfter(pod, container, newest)) return undefined;
+    if (kind === 'ephemeral') return undefined;
     if (newest.sandboxId !== this.sandbox.id && kind === 'app' && !restartsAfter(pod, container, newest)) {
       return undefined;
     }

@@ -3,20 +3,21 @@
  *
  * | phase    | containers                                     | ready                | ends                              |
  * |----------|------------------------------------------------|----------------------|-----------------------------------|
- * | `asleep` | stop in order; the sandbox and the claims stay | yes                  | when the supervisor wakes the pod |
+ * | `asleep` | stop in order; the address and the claims stay | yes                  | when the supervisor wakes the pod |
  * | `waking` | finish stopping, then start with their images  | yes                  | when ready, failed or overdue     |
  * | `awake`  | as in any pod                                  | as their probes say  | when the supervisor finds it idle |
  *
- * The record is a file of the pod, and is on the disk before a container stops.
+ * The record is a file of the pod, and is on the disk before a container stops. A container that can write to a volume
+ * is never killed for a sleep: if it outlives its grace period it is spared, and the supervisor wakes the pod.
  */
-import { isSleeping, maySleep, WAKE_TIMEOUT_MS } from '../../api/skein/sleep.js';
+import { isSleeping, maySleep, wakeTimeoutMs } from '../../api/skein/sleep.js';
 import type { Cancel, Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { PodFiles } from '../volumes/mounts/pod-volumes.js';
 import type { ProbeResults } from './plan.js';
 import { instancesOf, podContainers } from './pod-model.js';
 import type { PodState } from './pod-state.js';
-import { lastRun, parseSleep } from './sleep-record.js';
+import { lastRun, parseSleep, wasSpared } from './sleep-record.js';
 
 const FILE = 'sleep.json';
 
@@ -49,21 +50,39 @@ export class PodSleep {
 
   constructor(private readonly deps: PodSleepDeps) {}
 
-  fallAsleep(uid: string, ports: readonly string[]): void {
+  fallAsleep(uid: string, ports: readonly string[], memoryBytes: number): void {
     const state = this.deps.stateOf(uid);
     if (!state) return;
     const runs = podContainers(state.pod).flatMap(({ spec }) => instancesOf(state.observed, spec.name).slice(0, 1));
     // A start that timed out, and then succeeded, has left its failure behind.
     state.failures.clear();
-    state.sleep = { phase: 'asleep', runs: runs.map(lastRun), ports, isUnsaved: true };
+    state.sleep = { phase: 'asleep', runs: runs.map(lastRun), ports, memoryBytes, isUnsaved: true };
     this.deps.again(uid);
+  }
+
+  /** Shows why a sleeping pod does not wake, or with `undefined` that nothing holds it back. */
+  delay(uid: string, text: string | undefined): void {
+    const state = this.deps.stateOf(uid);
+    if (!state?.sleep || state.sleep.delay === text) return;
+    state.sleep = { ...state.sleep, delay: text };
+    this.deps.again(uid);
+  }
+
+  /** The container has not ended within its grace period, and keeps running. */
+  spare(state: PodState, containerId: string): void {
+    if (!state.sleep) return;
+    const runs = state.sleep.runs.map((run) =>
+      run.id === containerId ? { ...run, wasRunning: false, isSpared: true } : run,
+    );
+    state.sleep = { ...state.sleep, runs, isUnsaved: true };
   }
 
   wake(uid: string): void {
     const { clock, stateOf, again } = this.deps;
     const state = stateOf(uid);
     if (state?.sleep?.phase !== 'asleep') return;
-    state.sleep = { ...state.sleep, phase: 'waking', deadlineMs: clock.monotonicMs() + WAKE_TIMEOUT_MS };
+    const deadlineMs = clock.monotonicMs() + wakeTimeoutMs(state.pod);
+    state.sleep = { ...state.sleep, phase: 'waking', delay: undefined, deadlineMs };
     again(uid);
   }
 
@@ -79,10 +98,11 @@ export class PodSleep {
   /** A pod whose sleep cannot be recorded stays awake: the next kubelet would take its exits for its own. */
   async save(state: PodState): Promise<void> {
     while (state.sleep?.isUnsaved && !state.removed) {
-      const { phase, runs, ports } = state.sleep;
+      const { phase, runs, ports, memoryBytes } = state.sleep;
+      const text = JSON.stringify({ phase, runs, ports, memoryBytes });
       state.sleep = { ...state.sleep, isUnsaved: false };
       try {
-        await this.deps.volumes.write(state.uid, FILE, JSON.stringify({ phase, runs, ports }), 0o600, { flush: true });
+        await this.deps.volumes.write(state.uid, FILE, text, 0o600, { flush: true });
       } catch (error) {
         this.deps.log.warn('cannot record the sleep of a pod', { uid: state.uid, error: errorText(error) });
         if (phase !== 'awake') state.sleep = undefined;
@@ -106,7 +126,8 @@ function isWakeOver({ pod, observed, sleep, failures }: PodState, probes: ProbeR
   const outcomes = podContainers(pod).map(({ spec, kind }) => {
     if (kind === 'ephemeral') return 'ready';
     const [newest] = instancesOf(observed, spec.name);
-    const run = sleep?.runs.some(({ id }) => id === newest?.id) ? undefined : newest;
+    const goesOn = newest?.state === 'running' && wasSpared(sleep, newest.id);
+    const run = !goesOn && sleep?.runs.some(({ id }) => id === newest?.id) ? undefined : newest;
     if (run?.state === 'exited' && (kind !== 'init' || run.exitCode !== 0)) return 'failed';
     return kind === 'init' || (run && probes.ready(run.id)) ? 'ready' : 'starting';
   });

@@ -39,7 +39,7 @@ import { isOwnCondition, podIps, podStatus } from './status.js';
 import { StatusWriter } from './status-writer.js';
 import type { PodState } from './pod-state.js';
 import type { PodSleep } from './pod-sleep.js';
-import { isDormant, stoppedBy } from './sleep-record.js';
+import { isDormant, stoppedBy, wasAskedToStop } from './sleep-record.js';
 
 export interface PodWorkerDeps extends StarterDeps {
   readonly runtime: Runtime;
@@ -150,6 +150,7 @@ export class PodWorker {
         runtimeName: runtime.name,
         finished: plan.finished,
         isDormant: isDormant(state.sleep) && !isStopping && newestSandbox(observed)?.state === 'ready',
+        wakeDelay: state.sleep?.delay,
       });
       const details = {
         pod,
@@ -201,17 +202,23 @@ export class PodWorker {
     const endedBefore =
       this.endedBefore.get(podState) ?? containers.filter(({ state }) => state === 'exited').map(({ id }) => id);
     this.endedBefore.set(podState, endedBefore);
+    const { startedAtMs = 0 } = this.deps.runtime.features();
+    // After the clock was set back, every exit would seem to precede the engine's start.
+    const era = {
+      bootId: this.deps.node.bootId,
+      engineStartedAtMs: startedAtMs <= this.deps.clock.nowMs() ? startedAtMs : 0,
+    };
     const read: Container[] = [];
     for (const container of containers) {
       if (container.state !== 'exited') read.push(container);
-      else if (stoppedBy(podState.sleep).includes(container.id)) read.push({ ...container, reason: SLEEPING });
+      else if (wasAskedToStop(podState.sleep, container.id)) read.push({ ...container, reason: SLEEPING });
       else {
         const isExcused = await this.isExcused(pod, container);
         const hasNoBackoff = isExcused || endedBefore.includes(container.id);
         const annotations = hasNoBackoff ? { ...container.annotations, [NOTE.backoffMs]: '0' } : container.annotations;
         const hasSandbox = sandboxes.some(({ id, state }) => id === container.sandboxId && state === 'ready');
         const exited = { ...container, annotations, message: await this.messageOf(container) };
-        read.push(withFinish(pod, exited, hasSandbox && !isExcused, this.deps.node.bootId));
+        read.push(withFinish(pod, exited, hasSandbox && !isExcused, era));
       }
     }
     return { sandboxes, containers: read };
@@ -330,7 +337,7 @@ export class PodWorker {
     const stopped = state.ending.signal.aborted;
     switch (action.type) {
       case 'run-sandbox':
-        return stopped ? undefined : this.runSandbox(state, action.attempt);
+        return stopped ? undefined : this.runSandbox(state, action);
       case 'start':
         return stopped ? undefined : this.starter.start(state, action);
       case 'kill':
@@ -360,9 +367,14 @@ export class PodWorker {
     }
   }
 
-  private async runSandbox(state: PodState, attempt: number): Promise<void> {
-    const sandbox = await this.starter.runSandbox(state, attempt);
+  private async runSandbox(
+    state: PodState,
+    { attempt, replaces }: Extract<Action, { type: 'run-sandbox' }>,
+  ): Promise<void> {
+    const sandbox = await this.starter.runSandbox(state, attempt, replaces);
     if (sandbox) state.observed = { ...state.observed, sandboxes: [sandbox] };
+    // Also after a failure, which may have come when it had lost its addresses.
+    if (replaces !== undefined) await this.deps.runtime.removeSandbox(replaces);
     const { sleep, slots } = this.deps;
     // The next status publishes the address as ready.
     if (sandbox && sleep.supervisor && isDormant(state.sleep)) await slots.waitFor(sleep.supervisor.readdressed(state));

@@ -49,6 +49,8 @@ export interface StatusInput {
   readonly finished: boolean;
   /** The pod is asleep or waking. Connections wait for it, so it counts as ready. */
   readonly isDormant?: boolean;
+  /** Why a sleeping pod does not wake although it is wanted. */
+  readonly wakeDelay?: string | undefined;
 }
 
 export function podStatus(input: StatusInput): PodStatus {
@@ -179,7 +181,8 @@ function stateOf(
   // A container that could not be run is in its back-off from then on, like one that ended.
   const superseded = failure?.reason === 'RunContainerError' && restart !== undefined && restart.atMs > nowMs;
   if (failure && !superseded) return waiting(failure.reason, failure.message);
-  if (newest?.reason === SLEEPING) return waiting(SLEEPING, 'the next connection starts the container');
+  if (newest?.reason === SLEEPING)
+    return waiting(SLEEPING, input.wakeDelay ?? 'the next connection starts the container');
   if (newest && restart) {
     const { atMs, waitMs } = restart;
     if (atMs > nowMs) return waiting('CrashLoopBackOff', backoffText(pod, spec.name, waitMs));

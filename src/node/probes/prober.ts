@@ -16,7 +16,7 @@ import {
 } from '../../api/skein/docker-annotations.js';
 import { isPort } from '../../base/ip-address.js';
 import type { Container as ContainerSpec, Pod, Probe } from '../../api/types/core-v1.js';
-import { WAKE_TIMEOUT_MS } from '../../api/skein/sleep.js';
+import { wakeTimeoutMs } from '../../api/skein/sleep.js';
 import { checkGrpc, checkTcp, failure, portOf, type ProbeAnswer } from './checks.js';
 import { checkHttp, httpTarget } from './http-check.js';
 
@@ -176,7 +176,8 @@ export class Prober {
     const { clock } = this.deps;
     const { id, spec } = entry.container;
     const beganMs = clock.monotonicMs();
-    for (let waitedMs = 0; waitedMs < WAKE_TIMEOUT_MS; waitedMs = clock.monotonicMs() - beganMs) {
+    const timeoutMs = wakeTimeoutMs(entry.pod);
+    for (let waitedMs = 0; waitedMs < timeoutMs; waitedMs = clock.monotonicMs() - beganMs) {
       const kind = entry.started ? 'readiness' : 'startup';
       const probe = spec[`${kind}Probe`];
       if (!probe || this.ready(id) || this.entries.get(id) !== entry) break;

@@ -161,7 +161,8 @@ const sleep = (world: FeatureWorld): Scenario => ({
     assert.ok(clock && node);
     const [kernel, pods] = [new FakeSleepKernel(), node.kubelet.sleep];
     const deps = { client: node.client, clock, random: seededRandom(1), metrics: noMetrics, kernel, pods };
-    pods.supervisor = new Sleeper({ ...deps, log: world.cluster.sim.logger(WORKER) }, WORKER);
+    const memory = { free: () => Infinity, heldBy: () => 0, largest: () => undefined };
+    pods.supervisor = new Sleeper({ ...deps, memory, log: world.cluster.sim.logger(WORKER) }, WORKER);
     const metadata = { namespace: BYSTANDER, name: 'idle', annotations: { [SLEEP_AFTER]: '1m' } };
     await world.create(kinds.PODS, '', { metadata, spec: { ...CONTAINERS, nodeName: WORKER } });
     const status = () => world.find(kinds.PODS, 'idle')?.status?.containerStatuses?.[0];

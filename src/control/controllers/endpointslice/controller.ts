@@ -4,7 +4,7 @@ import { ENDPOINTSLICES, NODES, PODS, SERVICES } from '../../../api/resource.js'
 import { zoneOf } from '../../../api/topology.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';
-import { MAY_SLEEP, maySleep } from '../../../api/skein/sleep.js';
+import { sleepLabels } from '../../../api/skein/sleep.js';
 import { servesFeature } from '../../../client/client.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
@@ -91,7 +91,7 @@ export function endpointSliceController(deps: SharedDeps, options: EndpointSlice
     const plan = planSlices({
       groups: groupsOf(service, behind).map((group) => withTopology(service, group, topology)),
       existing,
-      metadata: behind.some(maySleep) ? { ...metadata, labels: { ...metadata.labels, [MAY_SLEEP]: 'true' } } : metadata,
+      metadata: { ...metadata, labels: { ...metadata.labels, ...sleepLabels(behind) } },
       maxEndpoints: options.maxEndpoints ?? 100,
       placeholders: familiesOf(service),
     });

@@ -18,6 +18,7 @@ import type { Pod } from '../../../api/types/core-v1.js';
 import type { Verdict } from '../plan.js';
 import { brokenDiskLimit } from './disk-limits.js';
 import type { MeteredPod, PodMeter } from './pod-meter.js';
+import { lasts, seenAgain, type Pressure } from './pressure-hold.js';
 import { amountOf, culprits, evictionMessage, isCritical, leastRelief, ranked, type Candidate } from './rank.js';
 import { NO_POD, TRANSITION_MS, type Finding, type ShortageReport } from './shortage-report.js';
 import {
@@ -42,6 +43,8 @@ export interface EvictionDeps {
   readonly diskReadings?: () => Promise<Readings>;
   /** Only the reading of memory, which waits for neither a disk nor the runtime. */
   readonly memoryReadings?: (() => Readings) | undefined;
+  /** True if memory is about to be freed without an eviction. */
+  readonly relieveMemory?: () => boolean;
   /** Pods that run here, with what the runtime has of them. */
   readonly pods: () => readonly MeteredPod[];
   readonly meter: Pick<PodMeter, 'measure' | 'claimed'>;
@@ -59,8 +62,6 @@ export interface EvictionOptions {
   readonly thresholds: readonly Threshold[];
   /** The check interval in milliseconds; 10,000 by default. */
   readonly intervalMs?: number;
-  /** Milliseconds that a condition outlives its cause, so that it does not flap; 300 000 by default. */
-  readonly transitionMs?: number;
 }
 
 /** A pod can take all memory or disk space at once. Either stalls the store, and the volumes are frozen 8 s later. */
@@ -92,7 +93,7 @@ export class EvictionManager implements Service {
   /** When the pods may be searched again for the cause of a signal. */
   private readonly searchAtMs = new Map<Signal, number>();
   private readonly evictions;
-  private readonly observedMs = new Map<PressureCondition, number>();
+  private readonly pressures = new Map<PressureCondition, Pressure>();
   private shown = '';
   /** When a pod's files may be counted again, by uid. */
   private readonly measureAtMs = new Map<string, number>();
@@ -144,8 +145,8 @@ export class EvictionManager implements Service {
 
   /** The conditions that the node is in, or was in a moment ago. */
   conditions(): readonly PressureCondition[] {
-    const since = this.deps.clock.monotonicMs() - (this.options.transitionMs ?? TRANSITION_MS);
-    return [...this.observedMs].filter(([, atMs]) => atMs > since).map(([condition]) => condition);
+    const nowMs = this.deps.clock.monotonicMs();
+    return [...this.pressures].filter(([, pressure]) => lasts(pressure, nowMs)).map(([condition]) => condition);
   }
 
   /** The reason why a node under pressure rejects a new pod; undefined when the pod is admitted. */
@@ -203,7 +204,8 @@ export class EvictionManager implements Service {
   private note(met: readonly Threshold[]): void {
     const now = this.deps.clock.monotonicMs();
     for (const { signal } of met) {
-      this.observedMs.set(conditionOf(signal), now);
+      const condition = conditionOf(signal);
+      this.pressures.set(condition, seenAgain(this.pressures.get(condition), now));
       this.deps.report.note(RESOURCES[resourceOf(signal)][0]);
     }
     this.deps.report.expire();
@@ -233,7 +235,7 @@ export class EvictionManager implements Service {
     const { signal } = threshold;
     const [shortage] = RESOURCES[resourceOf(signal)];
     const isDisk = conditionOf(signal) === 'DiskPressure';
-    if (this.isEnding(pods())) return;
+    if (this.isEnding(pods()) || (signal === 'memory.available' && this.deps.relieveMemory?.())) return;
     this.deps.nodeEvent('EvictionThresholdMet', `Attempting to reclaim ${resourceOf(signal)}`);
     if (isDisk) {
       const isEnough = async () => !(await this.stillShort(threshold));

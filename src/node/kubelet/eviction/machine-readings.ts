@@ -1,7 +1,7 @@
 /** Reads the eviction signals of this machine: free memory, disk space, inodes and process ids. */
 import { stat, statfs } from 'node:fs/promises';
 import type { Cgroups } from './cgroups.js';
-import { fieldOf, kernelNumber, kernelText } from './kernel-files.js';
+import { fieldOf, kernelNumber, kernelText, rowsOf } from './kernel-files.js';
 import type { Reading, Readings } from './thresholds.js';
 
 interface Disk {
@@ -60,10 +60,17 @@ const tightest = (readings: readonly Reading[]) => readings.toSorted((a, b) => a
 
 const isKnown = ({ available, capacity }: Reading) => Number.isFinite(available) && capacity > 0;
 
+/** ZFS gives its cache back down to a minimum, but `MemAvailable` does not count it. */
+function zfsCache(proc: string): number {
+  const rows = rowsOf(kernelText(`${proc}/spl/kstat/zfs/arcstats`));
+  const field = (name: string) => Number(rows.find(([first]) => first === name)?.[2]);
+  return Math.max(0, field('size') - field('c_min')) || 0;
+}
+
 /** What the kernel has left, and what each cgroup that pods share has. */
 export function memoryRoom(cgroups: Cgroups): Reading[] {
   const text = kernelText(`${cgroups.proc}/meminfo`);
-  const available = fieldOf(text, 'MemAvailable:') * 1024 - cgroups.protectedCache();
+  const available = fieldOf(text, 'MemAvailable:') * 1024 - cgroups.protectedCache() + zfsCache(cgroups.proc);
   const machine = { available, capacity: fieldOf(text, 'MemTotal:') * 1024 };
   return [machine, ...cgroups.memoryRoom()].filter(isKnown);
 }

@@ -15,6 +15,7 @@ import { Cgroups } from './cgroups.js';
 import { readDisk, readMachine, readMemory } from './machine-readings.js';
 import { emptyCache, reclaim, type Spare } from './reclaim.js';
 import { MemoryCeiling } from './memory-ceiling.js';
+import { nodeMemory, type NodeMemory } from './node-memory.js';
 import { oomGauge } from './oom-gauge.js';
 import { bandwidthGauge, cpuGauge, logGauge, type LogVolume } from './rate-gauges.js';
 import { ShortageReport } from './shortage-report.js';
@@ -61,6 +62,7 @@ export interface Eviction {
   readonly services: readonly Service[];
   readonly collector: ImageCollector;
   readonly managed: ManagedImages;
+  readonly memory: NodeMemory;
   /**
    * The kubelet asks the manager whether to admit a pod, so it is created later and given here before either starts.
    */
@@ -101,6 +103,7 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
   const thresholds = parseThresholds(config.evictionHard);
   const ofMemory = thresholds.find(({ signal }) => settings.ownsMachine && signal === 'memory.available');
   const ceiling = new MemoryCeiling({ ...deps, cgroups }, ofMemory);
+  const memory = nodeMemory(cgroups, pods, ofMemory);
   const manager = new EvictionManager(
     {
       ...deps,
@@ -111,6 +114,7 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
         return { ...(room && { 'nodefs.available': room }), ...(inodes && { 'nodefs.inodesFree': inodes }) };
       },
       memoryReadings: settings.ownsMachine ? () => readMemory(cgroups) : undefined,
+      relieveMemory: () => memory.relieve?.() ?? false,
       pods,
       report,
       meter: new PodMeter({ runtime, command, clock: deps.clock, cgroups, root: config.dataDir, imageDirectory }),
@@ -146,7 +150,7 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
     });
   };
   const services = [manager, ceiling, shortages, collector];
-  return { manager, services, collector, managed, pressure, manage: (given) => void (kubelet = given) };
+  return { manager, services, collector, managed, memory, pressure, manage: (given) => void (kubelet = given) };
 }
 
 /**

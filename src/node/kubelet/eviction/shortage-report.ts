@@ -19,7 +19,7 @@ export const NO_POD: Finding = {
   text: 'No single pod uses much of it. The cause is many pods together, or something outside skein.',
 };
 
-/** How long a pressure condition outlives its cause, so that it does not flap. Its report lasts as long. */
+/** The longest that a pressure condition outlives its cause. Its report lasts as long. */
 export const TRANSITION_MS = 300_000;
 const OTHERS_MS = 60_000;
 const LASTING = new Set([...PRESSURE_CAUSES.values()].flat());

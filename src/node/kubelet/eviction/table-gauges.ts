@@ -110,7 +110,7 @@ export const inotifyGauge = (cgroups: Cgroups): Gauge => ({
 /** The table is listed in the order of a hash, so its beginning is a fair sample. */
 const SAMPLE_BYTES = 512 * 1024;
 
-async function sampleFlows(proc: string, command: Command): Promise<string[]> {
+export async function sampleFlows(proc: string, command: Command): Promise<string[]> {
   let text = '';
   try {
     for await (const part of createReadStream(join(proc, 'net/nf_conntrack'), {

@@ -13,8 +13,10 @@ import { summarizePod } from '../../../../src/control/apiserver/tables/pod-cells
 import { Sleeper } from '../../../../src/features/sleep/sleeper.js';
 import { ImageManager } from '../../../../src/node/images/image-manager.js';
 import { Kubelet } from '../../../../src/node/kubelet/kubelet.js';
+import { NodeFaults } from '../../../../src/node/kubelet/node-faults.js';
 import { FakeRuntime } from '../../../../src/node/runtime/fake/fake-runtime.js';
 import type { FakeProgram } from '../../../../src/node/runtime/fake/program.js';
+import type { Container } from '../../../../src/node/runtime/runtime.js';
 import { podState } from '../../../../src/ui/model/pod-state.js';
 import { FakeSleepKernel } from '../../../simulator/fake-sleep-kernel.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
@@ -31,6 +33,11 @@ const CONTEXT = {
 };
 const WEB = { name: 'web', image: 'web:latest' };
 const IDLE_MS = 80_000;
+const MIB = 2 ** 20;
+const WRITER = {
+  containers: [{ ...WEB, volumeMounts: [{ name: 'data', mountPath: '/data' }] }],
+  volumes: [{ name: 'data', emptyDir: {} }],
+};
 
 describe('sleep', () => {
   let clock: ManualClock;
@@ -42,6 +49,19 @@ describe('sleep', () => {
   let program: FakeProgram;
   let disk: ConstructorParameters<typeof SimFiles>[0];
   let files: SimFiles;
+  /** In MiB: what pods may take, and what each holds while it runs. */
+  let capacity: number;
+  let sizes: Record<string, number>;
+  let fault: string | undefined;
+
+  const heldBy = (containers: readonly Container[]) =>
+    containers.reduce((sum, { pod, state }) => sum + (state === 'running' ? (sizes[pod.name] ?? 0) * MIB : 0), 0);
+  const holders = () => kubelet.running().map(({ pod, containers }) => ({ pod, heldBytes: heldBy(containers) }));
+  const memory = {
+    heldBy,
+    free: () => holders().reduce((left, { heldBytes }) => left - heldBytes, capacity * MIB),
+    largest: () => holders().toSorted((a, b) => b.heldBytes - a.heldBytes)[0],
+  };
 
   async function startAgent(): Promise<void> {
     const deps = {
@@ -56,7 +76,9 @@ describe('sleep', () => {
       { ...deps, images: new ImageManager(deps), files: (sources) => (files = new SimFiles(disk, sources)) },
       { root: '/', context: CONTEXT },
     );
-    kubelet.sleep.supervisor = sleeper = new Sleeper({ ...deps, kernel, pods: kubelet.sleep }, 'a');
+    const faults = new NodeFaults(() => undefined);
+    faults.set = (_, cause) => void (fault = cause);
+    kubelet.sleep.supervisor = sleeper = new Sleeper({ ...deps, kernel, memory, faults, pods: kubelet.sleep }, 'a');
     sleeper.expect((await runtime.list()).sandboxes.map(({ uid }) => uid));
     await kubelet.start();
     await clock.advance(2_000);
@@ -65,6 +87,9 @@ describe('sleep', () => {
 
   beforeEach(async () => {
     [clock, kernel, program, disk] = [new ManualClock(), new FakeSleepKernel(), {}, new Map()];
+    capacity = Infinity;
+    sizes = {};
+    fault = undefined;
     client = new MemoryClient({ clock, random: seededRandom(1) });
     runtime = new FakeRuntime({ clock, random: seededRandom(3) }, { programs: () => program });
     await startAgent();
@@ -260,6 +285,8 @@ describe('sleep', () => {
       (kernel.beforeChange = (one) => assert.ok(!one?.queue, 'no NFQUEUE')),
     'its node cannot hold packets: no queue': () => (kernel.bind = () => Promise.reject(new Error('no queue'))),
     'it listens on no TCP or UDP port, so nothing would wake it': () => listen(),
+    'it has only UDP ports that it does not declare, such as 41234/UDP, so nothing would wake it': () =>
+      listen('41234/UDP'),
   })) {
     it(`says that a pod stays awake because ${why}`, async () => {
       await create();
@@ -314,6 +341,213 @@ describe('sleep', () => {
       assert.equal(summarizePod(pod(), clock.nowMs()).ready, '2/2');
     }
     assert.ok(isSleeping(pod().status?.initContainerStatuses?.[0]));
+  });
+
+  it('lets a pod sleep whose high UDP port is declared', async () => {
+    listen('51820/UDP');
+    await create({ containers: [{ ...WEB, ports: [{ containerPort: 51820, protocol: 'UDP' }] }] });
+    await idle();
+  });
+
+  it('names the clients that keep a pod awake, and their pod if it is of its namespace', async () => {
+    await create();
+    for (const [namespace, podIP] of Object.entries({ default: '10.0.0.1', other: '10.0.0.2' })) {
+      await client.create(PODS, { metadata: { namespace, name: 'pool' }, spec: { nodeName: 'b', containers: [WEB] } });
+      await client.patch(
+        PODS,
+        namespace,
+        'pool',
+        'merge',
+        { status: { phase: 'Running', podIP } },
+        { subresource: 'status' },
+      );
+    }
+    kernel.sockets = { ...kernel.sockets, hasClients: true, clients: ['10.0.0.1', '10.0.0.2'] };
+    await clock.advance(3 * IDLE_MS);
+    assert.deepEqual(events('KeptAwake'), ['Kept awake by traffic from 10.0.0.1 (pod pool), 10.0.0.2']);
+  });
+
+  it('names a monitor whose connections are short, but not the client that woke the pod', async () => {
+    await create();
+    await idle();
+    await connect();
+    await idle();
+    assert.deepEqual(events('KeptAwake'), []);
+    for (let round = 0; round < 4; round++) await connect().then(() => clock.advance(30_000));
+    assert.deepEqual(events('KeptAwake'), ['Kept awake by traffic from 192.0.2.7']);
+  });
+
+  it('waits as long as the probes allow', async () => {
+    let exitCode = 0;
+    program = { exec: () => ({ exitCode }) };
+    const startupProbe = { exec: { command: ['check'] }, periodSeconds: 1, failureThreshold: 120 };
+    await create({ containers: [{ ...WEB, startupProbe }] });
+    await idle();
+    exitCode = 1;
+    await connect();
+    await clock.advance(100_000);
+    assert.deepEqual([kernel.delivered.length, isReady(pod())], [0, true]);
+    exitCode = 0;
+    await clock.advance(1_000);
+    assert.deepEqual([kernel.delivered.length, events('FailedToWake')], [1, []]);
+  });
+
+  for (const [what, spec, sandboxes] of [
+    ['a new sandbox with the old address', {}, 2],
+    ['the sandbox that an init container has prepared', { initContainers: [{ ...WEB, name: 'init' }] }, 1],
+  ] as const) {
+    it(`wakes a pod in ${what}`, async () => {
+      const programs = 'initContainers' in spec ? [{ exitAfterMs: 1, exitCode: 0 }] : [];
+      const createContainer = runtime.createContainer.bind(runtime);
+      runtime.createContainer = (config) => ((program = programs.shift() ?? {}), createContainer(config));
+      await create(spec);
+      const before = await runtime.list();
+      const { podIP } = pod().status ?? {};
+      kernel.beforeChange = (rules) => assert.deepEqual(rules?.addresses, [podIP]);
+      await idle();
+      await connect();
+      const after = await runtime.list();
+      kernel.beforeChange = () => undefined;
+      assert.equal(new Set([...before.sandboxes, ...after.sandboxes].map(({ id }) => id)).size, sandboxes);
+      assert.deepEqual([after.sandboxes.length, pod().status?.podIP, kernel.delivered.length], [1, podIP, 1]);
+      assert.deepEqual([web()?.restartCount, events('SandboxChanged'), events('CannotSleep')], [0, [], []]);
+    });
+  }
+
+  describe('of a container that can write to a volume', () => {
+    it('kills nothing if the stop signal is ignored, and does not ask again', async () => {
+      program = { stopAfterMs: 'never' };
+      await create(WRITER);
+      await clock.advance(IDLE_MS);
+      await connect();
+      await clock.advance(30_000);
+      assert.deepEqual([kernel.delivered.length, isReady(pod())], [1, true]);
+      await stopAgent().then(startAgent);
+      await clock.advance(5 * IDLE_MS);
+      assertNeverStopped();
+      assert.deepEqual([events('Killing').length, kernel.rules?.queue], [1, undefined]);
+      assert.match(events('CannotSleep').join(), /container web did not end within its grace period/);
+    });
+
+    it('starts it again if it ends after its grace period, also with 0', async () => {
+      program = { stopAfterMs: 50_000, stopExitCode: 0 };
+      await create(WRITER, { [RESTART]: 'on-failure' });
+      const { containerID } = web() ?? {};
+      await clock.advance(IDLE_MS + 50_000);
+      assert.notEqual(web()?.containerID, containerID);
+      assert.deepEqual([Boolean(web()?.state?.running), web()?.restartCount], [true, 0]);
+    });
+
+    it('still kills it when its pod is deleted', async () => {
+      program = { stopAfterMs: 'never' };
+      await create(WRITER);
+      await clock.advance(IDLE_MS);
+      await client.delete(PODS, 'default', 'p');
+      await clock.advance(65_000);
+      assert.deepEqual(await runtime.list(), { sandboxes: [], containers: [] });
+    });
+
+    it('sends no signal to a shell that would not pass it on', async () => {
+      kernel.hasDeafShell = true;
+      await create(WRITER);
+      await clock.advance(2 * IDLE_MS);
+      assert.deepEqual(events('Killing'), []);
+      assert.match(events('CannotSleep').join(), /container web runs a shell that passes on no stop signal/);
+    });
+
+    it('kills a deaf container whose mounts are read-only', async () => {
+      program = { stopAfterMs: 'never' };
+      kernel.hasDeafShell = true;
+      await create({
+        ...WRITER,
+        containers: [{ ...WEB, volumeMounts: [{ name: 'data', mountPath: '/data', readOnly: true }] }],
+      });
+      await clock.advance(30_000);
+      await idle();
+    });
+  });
+
+  describe('on a node that is short of memory', () => {
+    const named = (name: string) => client.all(PODS).find((one) => one.metadata.name === name) ?? assert.fail(name);
+    const awake = () =>
+      client
+        .all(PODS)
+        .flatMap(({ metadata, status }) => (status?.containerStatuses?.[0]?.state?.running ? metadata.name : []))
+        .toSorted();
+    async function add(name: string, size: number, sleepAfter?: string): Promise<void> {
+      sizes[name] = size;
+      const annotations = sleepAfter ? { [SLEEP_AFTER]: sleepAfter } : {};
+      await client.create(PODS, {
+        metadata: { namespace: 'default', name, annotations },
+        spec: { nodeName: 'a', containers: [WEB] },
+      });
+      await clock.advance(2_000);
+    }
+    beforeEach(async () => {
+      capacity = 1200;
+      await add('p', 600, '1m');
+      await idle();
+    });
+
+    it('lets a pod wait, names it and the holder, and wakes it when there is room', async () => {
+      await add('steady', 750);
+      await add('small', 50, '1h');
+      await stopAgent().then(startAgent);
+      await clock.advance(30_000);
+      await connect();
+      await clock.advance(2_000);
+      assert.deepEqual([awake(), kernel.delivered], [['small', 'steady'], []]);
+      assert.equal(fault, 'Pod default/p needs 600 MiB to wake. Pod default/steady holds the most: 750 MiB.');
+      assert.match(podProblem(pod(), [], clock.nowMs())?.summary ?? '', /cannot wake/);
+      await client.delete(PODS, 'default', 'steady');
+      await clock.advance(5_000);
+      assert.deepEqual([awake(), kernel.delivered.length, fault], [['p', 'small'], 1, undefined]);
+    });
+
+    it('refuses a client that has waited too long, and then wakes nothing for it', async () => {
+      await add('steady', 750);
+      await connect();
+      await clock.advance(62_000);
+      assert.deepEqual([awake(), kernel.delivered.length], [['steady'], 1]);
+      await client.delete(PODS, 'default', 'steady');
+      await clock.advance(20_000);
+      assert.deepEqual([awake(), fault, podProblem(pod(), [], clock.nowMs())], [[], undefined, undefined]);
+    });
+
+    it('puts the longest idle pods to sleep first, and no more than it must', async () => {
+      for (const name of ['old', 'oldest', 'recent']) await add(name, 350, '1h');
+      for (const name of ['oldest', 'old', 'recent']) {
+        await clock.advance(40_000);
+        kernel.send('80/TCP', named(name).metadata.uid);
+      }
+      await clock.advance(40_000);
+      await connect();
+      await clock.advance(2_000);
+      assert.deepEqual([awake(), kernel.delivered.length, fault], [['p', 'recent'], 4, undefined]);
+    });
+
+    it('does not give the same room to two pods', async () => {
+      await add('q', 700, '1m');
+      await clock.advance(IDLE_MS);
+      kernel.send('80/TCP', named('q').metadata.uid);
+      await connect();
+      assert.deepEqual(awake(), ['q']);
+      await clock.advance(25_000);
+      assert.deepEqual([awake(), kernel.delivered.length], [['p'], 2]);
+    });
+
+    it('sends a pod back to sleep that needs more than it did, in place of an eviction', async () => {
+      await add('steady', 500);
+      assert.equal(sleeper.relieve(), false);
+      sizes['p'] = 720;
+      await connect();
+      assert.equal(sleeper.relieve(), true);
+      await clock.advance(2_000);
+      await connect();
+      await clock.advance(2_000);
+      assert.deepEqual([awake(), sleeper.relieve(), web()?.restartCount], [['steady'], false, 0]);
+      assert.match(fault ?? '', /^Pod default.p needs 900 MiB/);
+    });
   });
 
   it('removes a sleeping pod with its rules', async () => {

@@ -293,7 +293,22 @@ describe('eviction manager', () => {
     await first;
   });
 
-  it('keeps a condition for five minutes and refuses pods meanwhile', async () => {
+  it('takes pods again 15 s after a shortage, and later each time that it returns', async () => {
+    for (const seconds of [15, 30, 60, 120, 240, 300, 300]) {
+      readings = low('memory.available');
+      await manager.check();
+      await clock.advance(seconds * 1000 - 1);
+      assert.deepEqual(manager.conditions(), ['MemoryPressure']);
+      await clock.advance(1);
+      assert.deepEqual(manager.conditions(), []);
+    }
+    await clock.advance(300_000);
+    await manager.check();
+    await clock.advance(15_000);
+    assert.deepEqual(manager.conditions(), []);
+  });
+
+  it('keeps a condition for a while and refuses pods meanwhile', async () => {
     readings = low('nodefs.available');
     await manager.check();
     readings = {};

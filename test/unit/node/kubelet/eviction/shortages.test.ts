@@ -106,6 +106,15 @@ for (const version of [1, 2]) {
       assert.deepEqual(readings['memory.available'], { available: 300 * MI, capacity: 1000 * MI });
     });
 
+    it('counts the cache of ZFS as available, down to its minimum', async () => {
+      put('proc/meminfo', `MemTotal: ${8000 * 1024} kB\nMemAvailable: ${200 * 1024} kB`);
+      put(
+        'proc/spl/kstat/zfs/arcstats',
+        `name type data\nhdr_size   4   7\nc_min   4   ${250 * MI}\nsize   4   ${4250 * MI}\n`,
+      );
+      assert.equal((await readMachine(root, undefined, cgroups))['memory.available']?.available, 4200 * MI);
+    });
+
     describe('the ceiling of all pods’ memory', () => {
       const file = `cgroup/host/kubepods/${either('memory.limit_in_bytes', 'memory.max')}`;
       const limit = () => readFileSync(join(root, file), 'utf8').trim();
