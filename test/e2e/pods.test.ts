@@ -64,7 +64,7 @@ const SERVICE =
 
 describe('pods on a node', function () {
   this.timeout(90_000);
-  const cluster = useCluster(1);
+  const cluster = useCluster(1, { problems: [] });
   const must = (...line: string[]) => cluster.kubectlMust(1, line);
   const get = async (name: string) => JSON.parse(await must('get', 'pod', name, '-o', 'json')) as Pod;
   const inside = async (name: string, script: string) =>

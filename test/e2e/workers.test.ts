@@ -13,7 +13,7 @@ const NETWORKING = '/apis/networking.k8s.io/v1/namespaces/default';
 
 describe('workers behind NATs', function () {
   this.timeout(5 * WAIT_MS);
-  const cluster = useCluster(3, { agents: false, sites: THREE_SITES });
+  const cluster = useCluster(3, { agents: false, sites: THREE_SITES, problems: [] });
   const sites = new Sites(cluster);
   const { lab } = cluster;
   eachGoesOn();

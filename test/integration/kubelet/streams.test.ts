@@ -9,7 +9,7 @@ const MEGABYTES_6 = 6_000_000;
 
 describe('streams of a kubelet', function () {
   this.timeout(60_000);
-  const cluster = useCluster(1);
+  const cluster = useCluster(1, { problems: [] });
 
   before('a pod to talk to', async function () {
     this.timeout(60_000);
