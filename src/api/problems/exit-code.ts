@@ -1,6 +1,9 @@
 /** Explains how a container terminated. */
 import type { ContainerStateTerminated } from '../types/core-v1.js';
 
+/** The message of an exit that the program has not chosen, unless it left one of its own. */
+export const STOPPED_WITH_NODE = 'it ended before a restart of its machine or its container runtime';
+
 const CODES: Readonly<Record<number, string>> = {
   0: 'exited successfully, but is expected to keep running',
   1: 'exited with an error (exit code 1)',

@@ -4,7 +4,7 @@
  */
 import type { Stored } from '../object.js';
 import type { Container, ContainerStatus, Event, Pod } from '../types/core-v1.js';
-import { endAdvice, endText } from './exit-code.js';
+import { endAdvice, endText, STOPPED_WITH_NODE } from './exit-code.js';
 import { inTermsOf, problem, subjectOf, timeOf, type Diagnosis, type Problem, type Worded } from './problem.js';
 import { whyUnschedulable, type Claims } from './scheduling.js';
 import { someOf } from './text.js';
@@ -203,7 +203,7 @@ function restarts(
 ): Worded | undefined {
   const end = state?.terminated ?? lastState?.terminated;
   const endedMs = timeOf(end?.finishedAt) ?? 0;
-  if (end?.reason === SLEEPING) return undefined;
+  if (end?.reason === SLEEPING || end?.message === STOPPED_WITH_NODE) return undefined;
   if (!end || restartCount < MANY_RESTARTS || nowMs - endedMs > LATELY_MS || container?.restartPolicy === 'Always')
     return undefined;
   return {

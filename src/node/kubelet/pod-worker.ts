@@ -7,6 +7,7 @@ import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Stored } from '../../api/object.js';
 import { isConflict, isNotFound } from '../../api/errors.js';
+import { STOPPED_WITH_NODE } from '../../api/problems/exit-code.js';
 import { PODS } from '../../api/resource.js';
 import type { Pod, PodStatus } from '../../api/types/core-v1.js';
 import { SLEEPING } from '../../api/skein/sleep.js';
@@ -217,7 +218,10 @@ export class PodWorker {
         const hasNoBackoff = isExcused || endedBefore.includes(container.id);
         const annotations = hasNoBackoff ? { ...container.annotations, [NOTE.backoffMs]: '0' } : container.annotations;
         const hasSandbox = sandboxes.some(({ id, state }) => id === container.sandboxId && state === 'ready');
-        const exited = { ...container, annotations, message: await this.messageOf(container) };
+        const isInterrupted =
+          container.finishedAtMs < era.engineStartedAtMs || podState.interrupted?.includes(container.id);
+        const message = (await this.messageOf(container)) || (isInterrupted ? STOPPED_WITH_NODE : '');
+        const exited = { ...container, annotations, message };
         read.push(withFinish(pod, exited, hasSandbox && !isExcused, era));
       }
     }

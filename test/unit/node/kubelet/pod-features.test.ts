@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { podProblem } from '../../../../src/api/problems/pods.js';
 import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -131,6 +132,18 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
       Object.assign(features, { startedAtMs: clock.nowMs() });
       await pass(200);
       assert.deepEqual([created.length, statusOf().state?.terminated?.exitCode], [2, 0]);
+    });
+
+    it('is no problem if its restarts were those of the engine', async () => {
+      await annotated({});
+      for (let restarts = 0; restarts < 3; restarts++) {
+        runtime.crash(statusOf().containerID!.replace('fake://', ''));
+        await pass(50);
+      }
+      assert.match(podProblem(pod(), [], clock.nowMs())?.summary ?? '', /has restarted 3 times/);
+      Object.assign(features, { startedAtMs: clock.nowMs() });
+      await pass(70);
+      assert.equal(podProblem(pod(), [], clock.nowMs()), undefined);
     });
 
     it('leaves a container stopped when its restarts are used up, and counts again after a reboot', async () => {
