@@ -38,7 +38,7 @@ const pod = (name: string) => ({
 
 describe('a machine whose agent or engine is away for a moment', function () {
   this.timeout(180_000);
-  const cluster = useCluster(2, { problems: [] });
+  const cluster = useCluster(2);
   let api: Api;
   let ip: string;
 

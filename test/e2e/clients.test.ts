@@ -23,7 +23,7 @@ ${more}`;
 
 describe('kubectl through any peer', function () {
   this.timeout(180_000);
-  const cluster = useCluster(2, { problems: [] });
+  const cluster = useCluster(2);
 
   before('a pod runs on h1', async function () {
     if (VERSIONS.length === 0) {

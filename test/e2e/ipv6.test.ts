@@ -12,7 +12,7 @@ const SERVICES = `/api/v1/namespaces/${NAMESPACE}/services`;
 
 describe('IPv6 on real hosts', function () {
   this.timeout(180_000);
-  const cluster = useCluster(2, { problems: [] });
+  const cluster = useCluster(2);
 
   const startPod = async (name: string, nodeName: string): Promise<string[]> => {
     const api = await cluster.api(1);

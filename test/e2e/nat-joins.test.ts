@@ -15,7 +15,7 @@ async function inOneView(cluster: Cluster, hosts: readonly number[], voters: num
 
 describe('two homes and a witness in a cloud', function () {
   this.timeout(240_000);
-  const cluster = useCluster(3, { agents: false, sites: 'nat:1 cloud:2 nat:3', problems: [] });
+  const cluster = useCluster(3, { agents: false, sites: 'nat:1 cloud:2 nat:3' });
 
   it('form a cluster that begins at home, and are one again after the witness was away', async () => {
     const [home, witness, other] = [cluster.agent(1), cluster.agent(2), cluster.agent(3)];
@@ -56,7 +56,7 @@ describe('two homes and a witness in a cloud', function () {
 
 describe('a first machine behind the NAT of a cloud', function () {
   this.timeout(240_000);
-  const cluster = useCluster(3, { agents: false, sites: 'cloud:1 nat:2 nat:3', problems: [] });
+  const cluster = useCluster(3, { agents: false, sites: 'cloud:1 nat:2 nat:3' });
 
   it('is joined at an address that one token names, and that later tokens know', async () => {
     const first = cluster.agent(1);

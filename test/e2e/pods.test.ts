@@ -64,7 +64,15 @@ const SERVICE =
 
 describe('pods on a node', function () {
   this.timeout(90_000);
-  const cluster = useCluster(1, { problems: [] });
+  const cluster = useCluster(1, {
+    problems: [
+      /^Pod default\/(crashing|unready|absent|tuned) /,
+      /^Service default\/ending leads nowhere/,
+      // The last test runs the machine short of memory.
+      /^Pod default\/\S+ was evicted/,
+      /^Node h1 (has memory pressure|is short of memory)/,
+    ],
+  });
   const must = (...line: string[]) => cluster.kubectlMust(1, line);
   const get = async (name: string) => JSON.parse(await must('get', 'pod', name, '-o', 'json')) as Pod;
   const inside = async (name: string, script: string) =>

@@ -15,7 +15,14 @@ const POD = '/api/v1/namespaces/default/pods/database-0';
 
 describe('a database on a volume with copies', function () {
   this.timeout(180_000);
-  const cluster = useCluster(3, { agents: false, problems: [] });
+  const cluster = useCluster(3, {
+    agents: false,
+    problems: [
+      /^PersistentVolumeClaim default\/data-database-0 failed over/,
+      /^Node h\d has set data aside/,
+      /^Cluster does not deliver all alerts/,
+    ],
+  });
   const ending = new AbortController();
   const database = new Database(cluster, rowsFile);
   let running: Promise<void> = Promise.resolve();

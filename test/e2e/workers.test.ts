@@ -122,5 +122,6 @@ describe('workers behind NATs', function () {
     await lab.run('start', 2);
     await cluster.agent(2).start();
     for (const pod of ['web-2', 'pushed']) await until(`${pod} runs`, () => lab.runsPod(2, pod));
+    await cluster.agent(1).start();
   });
 });

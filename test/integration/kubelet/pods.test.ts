@@ -16,7 +16,9 @@ const busybox = (name: string, more: object = { command: ['sleep', '600'] }) => 
 
 describe('a kubelet on a real engine', function () {
   this.timeout(90_000);
-  const cluster = useCluster(1, { problems: [] });
+  const cluster = useCluster(1, {
+    problems: [/^Pod default\/(crash|initcrash|badcmd|probes|oom|never|bad-name|noconf|pull-never|root) /],
+  });
   const api = () => cluster.api(1);
   const create = async (name: string, spec: object, metadata: object = {}) =>
     (await api()).call('POST', PODS, {
