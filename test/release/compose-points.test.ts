@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { must, run } from '../e2e/harness/command.js';
 import { useProject } from '../e2e/harness/compose.js';
+import { copyImages } from '../e2e/harness/containerd.js';
 import { ROOT } from '../e2e/harness/lab.js';
 import { commandLine, MAIN } from '../e2e/harness/program.js';
-import { loadPostgres } from '../e2e/harness/sleep.js';
 import { eachGoesOn } from '../e2e/harness/steps.js';
 import { waiter } from '../support/eventually.js';
 
@@ -132,11 +132,15 @@ describe('three databases and a bad migration', function () {
   }
 
   before(async () => {
-    const [image, env] = [join(ROOT, 'test/database/image'), { SKEIN_DATABASE: 'mariadb' }];
-    await must(image, [], { env, timeoutMs: 800_000 });
-    await loadPostgres(cluster, HOSTS);
-    for (const host of HOSTS)
-      await must(image, ['load'], { env: { ...env, DOCKER_HOST: cluster.lab.dockerHost(host) }, timeoutMs: 300_000 });
+    // Each import makes another image, and a rollback refuses a name that may have moved.
+    const [image, timeoutMs, first] = [join(ROOT, 'test/database/image'), 800_000, cluster.lab.dockerHost(1)];
+    for (const SKEIN_DATABASE of ['postgres', 'mariadb']) {
+      await must(image, [], { env: { SKEIN_DATABASE }, timeoutMs });
+      await must(image, ['load'], { env: { SKEIN_DATABASE, DOCKER_HOST: first }, timeoutMs });
+    }
+    const copy = 'docker -H "$0" save postgres:skein mariadb:skein | docker -H "$1" load';
+    await Promise.all([2, 3].map((to) => must('sh', ['-c', copy, first, cluster.lab.dockerHost(to)], { timeoutMs })));
+    await copyImages(cluster.lab, HOSTS, ['postgres:skein', 'mariadb:skein']);
     await project.write({ ...FILES, '.env': 'VERSION=1\n' });
     await project.must('up');
     await until('all are copied', copied);

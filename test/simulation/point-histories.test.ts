@@ -24,4 +24,9 @@ describe('the points of a replicated volume under faults', () => {
     assert.deepEqual(problems, []);
     if (count >= 20) for (const outcome of OUTCOMES) assert.ok(seen.has(outcome), `no history had ${outcome}`);
   });
+
+  it('go with the snapshot that a stale writer completes when its pool stops hanging', async function () {
+    this.timeout(60_000);
+    for (const seed of [150, 382]) assert.deepEqual((await runPointHistory(seed)).problems, [], `SEED=${seed}`);
+  });
 });

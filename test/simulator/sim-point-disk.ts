@@ -1,7 +1,7 @@
 /** The points of a simulated pool. A rewind is one more write, as it is to replication. */
 import type { PointDisk } from '../../src/node/volumes/points/point-disk.js';
 import { nameOf } from '../../src/node/volumes/points/point.js';
-import { numberText } from '../../src/node/volumes/replicated/snapshot-number.js';
+import { newestOf, numberText } from '../../src/node/volumes/replicated/snapshot-number.js';
 import { readStream, streamOf, written, type Content, type DiskImage } from './sim-snapshot-disk.js';
 
 export interface SimPointDeps {
@@ -27,13 +27,18 @@ export function simPointDisk({ volumes, imageOf, change, onReplace }: SimPointDe
     room: () => Promise.resolve({ freeBytes: 2 ** 40, totalBytes: 2 ** 40 }),
     isUnchangedSince: async (point) => contentOf(point) === imageOf(point.volume).volume,
     erase: (point) => change(() => imageOf(point.volume).points.delete(nameOf(point))),
-    async take(parts, describe) {
+    async take(names, describe) {
       let contents: Content[] = [];
-      await change(() => (contents = parts.map(({ volume }) => need(imageOf(volume).volume, 'volume'))));
+      await change(() => (contents = names.map((volume) => need(imageOf(volume).volume, 'volume'))));
       const points = [];
-      for (const [at, { volume, newest }] of parts.entries()) {
+      for (const [at, volume] of names.entries()) {
         const [image, content] = [imageOf(volume), contents[at]!];
-        const point = describe(volume, image.snapshots.get(newest ? numberText(newest) : '')?.content === content);
+        const newest = newestOf([...image.snapshots.values()].map(({ number }) => number));
+        const point = describe(
+          volume,
+          newest,
+          image.snapshots.get(newest ? numberText(newest) : '')?.content === content,
+        );
         await change(() => image.points.set(nameOf(point), { point, content }));
         points.push(point);
       }

@@ -40,18 +40,13 @@ export class LocalPoints {
     const volumes = wanted.map(({ volume }) => volume);
     return this.turns.takeAll(volumes, async () => {
       const present = await this.disk.list();
-      const parts = new Map<string, { volume: string; newest: SnapshotNumber | undefined; point: NewPoint }>();
-      for (const point of wanted) {
-        const { volume, atMs } = point;
-        if (present.some((one) => one.volume === volume && one.atMs === atMs)) continue;
-        parts.set(volume, { volume, newest: newestOf(await this.replica.list(volume)), point });
-      }
+      const isTaken = ({ volume, atMs }: NewPoint) => present.some((one) => one.volume === volume && one.atMs === atMs);
+      const parts = new Map(wanted.filter((one) => !isTaken(one)).map((one) => [one.volume, one]));
       if (parts.size === 0) return [];
-      return this.disk.take([...parts.values()], (volume, isSame) => {
-        const part = parts.get(volume);
-        if (!part) throw new Error(`no point of ${volume} was asked for`);
-        const { term, count } = part.newest ?? NO_SNAPSHOT;
-        return { ...part.point, within: { term, count: isSame ? count : count + 1 } };
+      return this.disk.take([...parts.keys()], (volume, { term, count } = NO_SNAPSHOT, isSame) => {
+        const point = parts.get(volume);
+        if (!point) throw new Error(`no point of ${volume} was asked for`);
+        return { ...point, within: { term, count: isSame ? count : count + 1 } };
       });
     });
   }

@@ -14,12 +14,12 @@ export interface PointDisk {
   /** Why the volume can have no points. */
   refusalOf(volume: string): Promise<string | undefined>;
   /**
-   * Takes snapshots of one instant. `describe` names each, and is told whether it has the same files as the snapshot
-   * `newest`.
+   * Takes snapshots of one instant. `describe` names each. It is told the volume's newest snapshot once the point
+   * exists, because a round may take one meanwhile, and whether the two have the same files.
    */
   take(
-    parts: readonly { readonly volume: string; readonly newest: SnapshotNumber | undefined }[],
-    describe: (volume: string, isSame: boolean) => Point,
+    volumes: readonly string[],
+    describe: (volume: string, newest: SnapshotNumber | undefined, isSame: boolean) => Point,
   ): Promise<Point[]>;
   /** True only if the volume still has the files of the point. It writes nothing. */
   isUnchangedSince(point: Point): Promise<boolean>;

@@ -64,10 +64,10 @@ export class PoolPointDisk implements PointDisk {
     return (await pool.extents.quotas(path)).nested.length > 0 ? 'it contains btrfs subvolumes' : undefined;
   }
 
-  async take(...[parts, describe]: Parameters<PointDisk['take']>): Promise<Point[]> {
+  async take(...[volumes, describe]: Parameters<PointDisk['take']>): Promise<Point[]> {
     const { command, pool, random } = this.deps;
     const snapshots = await this.deps.snapshots();
-    const set = parts.map((part) => ({ ...part, as: TAKING + safeSuffix(random, 16), number: ONLY }));
+    const set = volumes.map((volume) => ({ volume, as: TAKING + safeSuffix(random, 16), number: ONLY }));
     const [first, second] = set;
     const points: Point[] = [];
     try {
@@ -75,8 +75,9 @@ export class PoolPointDisk implements PointDisk {
       // error-exempt: the second attempt reports what is wrong.
       if (second) await snapshots.takeTogether(set).catch(() => snapshots.takeTogether(set));
       else if (first) await writeBack(command, pool.mount).then(() => snapshots.take(first.volume, ONLY, first.as));
-      for (const { volume, as, newest } of set) {
-        const point = describe(volume, await this.isSame(as, volume, newest));
+      for (const { volume, as } of set) {
+        const newest = await snapshots.newestTaken(volume);
+        const point = describe(volume, newest, await this.isSame(as, volume, newest));
         await snapshots.rename(as, nameOf(point));
         points.push(point);
       }

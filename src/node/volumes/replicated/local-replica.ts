@@ -208,9 +208,10 @@ export class LocalReplica {
     if (lineage.length > 0 && !descendsFrom(lineage, { ...incoming, id: '' }))
       throw new Refused(`the volume has gone on without snapshot ${numberText(incoming)}`);
     const note = `It was replaced by snapshot ${numberText(incoming)}, which does not descend from it.`;
-    const diverged = await this.diverged(volume, lineage);
     const hadVolume = await disk.hasVolume(volume);
     await this.removeVolume(volume, await this.newestAncestor(volume, lease), note);
+    // While the volume was here, a round that hung with the pool could still add a snapshot.
+    const diverged = await this.diverged(volume, lineage);
     // Oldest first: after a crash the newest is still there to be set aside.
     for (const number of diverged) {
       const isLast = !hadVolume && number === diverged.at(-1);

@@ -20,7 +20,7 @@ import { writeBack } from '../write-back.js';
 import { memberText, type Member, type SnapshotSet } from './groups.js';
 import { OutgoingClones } from './outgoing-clones.js';
 import { Renames } from './renames.js';
-import { compareNumbers, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
+import { compareNumbers, newestOf, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
 /** Begins the names of snapshots that are there only while a volume is copied. */
 export const CLONE = 'clone-';
@@ -117,6 +117,13 @@ export class Snapshots {
   /** Lists all complete snapshots of a volume. */
   async list(volume: string): Promise<SnapshotNumber[]> {
     return (await this.find(volume)).map(({ number }) => number);
+  }
+
+  /** Like the newest of {@link list}, but one that waits for the rest of its set counts too. */
+  async newestTaken(volume: string): Promise<SnapshotNumber | undefined> {
+    const waiting = (await readdir(this.own)).filter((name) => name.startsWith(`${volume}@`) && name.endsWith(NEW));
+    const numbers = waiting.flatMap((name) => parseNumber(name.slice(volume.length + 1, -NEW.length)) ?? []);
+    return newestOf([...numbers, ...(await this.list(volume))]);
   }
 
   /** Freezes the volume as it is now, all of it at one instant. `as`: under another name than the volume's. */
