@@ -107,6 +107,15 @@ export type GitDeployment = Of<typeof isDeployment>;
 const isNeeds = record({ ports: listOf(number), networks: listOf(record({ name: text, isInternal: flag })) });
 export type GitNeeds = Of<typeof isNeeds>;
 
+const isFound = record({
+  directory: text,
+  name: optional(text),
+  needs: optional(isNeeds),
+  error: optional(text),
+  /** With an error: the name under which the project looks for its variables. */
+  expected: optional(text),
+});
+
 const isStatus = record({
   level: optional(number),
   /** The branch that is deployed, and its commit at the last complete run. */
@@ -120,9 +129,7 @@ const isStatus = record({
   /** Why the repository cannot be read. `hostKey` is the fingerprint that an unknown server has shown. */
   failure: optional(record({ reason: text, message: text, sinceMs: number, hostKey: optional(text) })),
   /** The directories that have a Compose file, each with its project's name or why that cannot be read. */
-  found: optional(
-    listOf(record({ directory: text, name: optional(text), error: optional(text), needs: optional(isNeeds) })),
-  ),
+  found: optional(listOf(isFound)),
   /** What is left out: directories that are not admitted, or branches without a free slot. */
   skipped: texts,
   deployments: listOf(isDeployment),

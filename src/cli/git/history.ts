@@ -1,6 +1,6 @@
 /** `skein git history` and `deploy`: the earlier deployments, and the return to one of them or to a tag. */
 import { objectName } from '../../api/skein/compose-names.js';
-import { pinText, shortCommit, TAGS, type GitSettings, type GitStatus } from '../../api/skein/git-sources.js';
+import { pinText, shortCommit, TAGS, type GitStatus } from '../../api/skein/git-sources.js';
 import { printable } from '../../base/printable.js';
 import { compareText } from '../../base/text-order.js';
 import { isBranchName } from '../../git/repository/branches.js';
@@ -13,11 +13,11 @@ import { checkDeployed, checkLevel, Follower, pausedError } from './follow.js';
 import { departuresOf } from './running.js';
 
 /** The namespace of the named project, or those of all. */
-export function namespacesNamed({ name }: GitSource, { projects }: GitSettings, project?: string): string[] {
-  const all = projects.map((one) => objectName(one.name));
+export function namespacesNamed({ name }: GitSource, projects: readonly string[], project?: string): string[] {
+  const all = [...new Set(projects.map(objectName))];
   if (project === undefined) return all;
   if (all.includes(objectName(project))) return [objectName(project)];
-  const known = all.length > 0 ? `it has ${all.join(', ')}` : 'it has admitted none';
+  const known = all.length > 0 ? `it has ${all.join(', ')}` : 'it has none yet';
   throw new CliError(printable(`${name} has no project ${project}; ${known}`));
 }
 
@@ -69,7 +69,11 @@ export async function deploy(source: GitSource, text: string | undefined, flags:
   const before = await source.settings();
   if (before.previews) throw new CliError('a preview always runs the last commit of its branch');
   if (before.isPaused) throw pausedError(source);
-  const forced = namespacesNamed(source, before, flags.project);
+  const forced = namespacesNamed(
+    source,
+    before.projects.map((one) => one.name),
+    flags.project,
+  );
   if (forced.length === 0) throw new CliError(`${name} has admitted no project; run skein git add ${name}`);
   const follower = new Follower(source, context);
   const earlier = await follower.print(true);

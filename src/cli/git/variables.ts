@@ -1,6 +1,5 @@
 /** `skein git env`: the variables of a source and of its projects. */
 import { isVariableName, variablesIn, variablesKey, withVariables } from '../../api/skein/git-variables.js';
-import type { GitSettings } from '../../api/skein/git-sources.js';
 import { printable } from '../../base/printable.js';
 import { decodeText } from '../../base/text.js';
 import { compareText } from '../../base/text-order.js';
@@ -20,8 +19,16 @@ export interface VariableFlags {
   readonly wait?: boolean;
 }
 
+/** Also those that are not admitted, since a project may not be readable without its variables. */
+async function projectsOf(source: GitSource): Promise<string[]> {
+  const { projects } = await source.settings();
+  const { found = [] } = await source.status();
+  const waiting = found.filter(({ directory }) => projects.every((one) => one.directory !== directory));
+  return [...projects.map(({ name }) => name), ...waiting.flatMap(({ name, expected }) => name ?? expected ?? [])];
+}
+
 export async function list(source: GitSource, flags: VariableFlags, { stdout, stderr }: CliContext): Promise<void> {
-  const scopes = [undefined, ...namespacesNamed(source, await source.settings(), flags.project)];
+  const scopes = [undefined, ...namespacesNamed(source, await projectsOf(source), flags.project)];
   const keys = await source.keys();
   const rows = scopes.flatMap((scope) =>
     [...variablesIn(keys[variablesKey(scope)])]
@@ -33,9 +40,9 @@ export async function list(source: GitSource, flags: VariableFlags, { stdout, st
 }
 
 /** The namespace of the project that is meant; undefined for all. */
-function scopeOf(source: GitSource, settings: GitSettings, { project, all }: VariableFlags): string | undefined {
+function scopeOf(source: GitSource, projects: readonly string[], { project, all }: VariableFlags): string | undefined {
   if (all && project !== undefined) throw new UsageError('--all cannot be used with --project');
-  const namespaces = all ? [] : namespacesNamed(source, settings, project);
+  const namespaces = all ? [] : namespacesNamed(source, projects, project);
   if (namespaces.length > 1) throw new UsageError(`${source.name} has several projects; give --project NAME or --all`);
   return namespaces[0];
 }
@@ -60,18 +67,29 @@ async function readValue({ stdin, stderr }: CliContext): Promise<string> {
   return value;
 }
 
-async function deploy(source: GitSource, { wait }: VariableFlags, context: CliContext): Promise<void> {
+async function deploy(
+  source: GitSource,
+  scope: string | undefined,
+  { wait }: VariableFlags,
+  context: CliContext,
+): Promise<void> {
   const follower = new Follower(source, context);
   await follower.print(true);
   const request = await source.request();
   if (request.isPaused) context.stdout.write(`The change applies after skein git resume ${source.name}.\n`);
-  else if (!request.previews && request.projects.length === 0)
-    context.stdout.write(`No project is admitted yet; run skein git add ${source.name}.\n`);
-  else if (wait) checkDeployed(await follower.answerTo(request));
+  if (request.isPaused || !wait) return;
+  const status = await follower.answerTo(request);
+  if (!request.previews && status.skipped?.length)
+    context.stdout.write(`A project is not admitted yet; run skein git add ${source.name}.\n`);
+  // Another project's failure is not that of this command.
+  checkDeployed({
+    ...status,
+    deployments: status.deployments.filter((one) => (scope ?? one.namespace) === one.namespace),
+  });
 }
 
 export async function set(source: GitSource, words: readonly string[], flags: VariableFlags, context: CliContext) {
-  const scope = scopeOf(source, await source.settings(), flags);
+  const scope = scopeOf(source, await projectsOf(source), flags);
   if (scope) checkLevel(source, await source.status());
   if (words.filter((word) => !word.includes('=')).length > 1)
     throw new UsageError('only one value can come from standard input; write the others as NAME=VALUE');
@@ -83,14 +101,14 @@ export async function set(source: GitSource, words: readonly string[], flags: Va
   const key = variablesKey(scope);
   await source.changeKeys((keys) => ({ [key]: withVariables(keys[key], changes) }));
   context.stdout.write(`Set ${[...changes.keys()].join(', ')} for ${scope ?? `all projects of ${source.name}`}.\n`);
-  await deploy(source, flags, context);
+  await deploy(source, scope, flags, context);
 }
 
 export async function unset(source: GitSource, names: readonly string[], flags: VariableFlags, context: CliContext) {
-  const settings = await source.settings();
-  const scope = scopeOf(source, settings, flags);
+  const projects = await projectsOf(source);
+  const scope = scopeOf(source, projects, flags);
   // What an only project shares, it shares with nobody.
-  const scopes = [variablesKey(scope), ...(scope && settings.projects.length === 1 ? [variablesKey()] : [])];
+  const scopes = [variablesKey(scope), ...(scope && projects.length === 1 ? [variablesKey()] : [])];
   const removals = new Map(names.map((name) => [name, undefined]));
   await source.changeKeys((keys: Keys) => {
     const absent = names.find((name) => scopes.every((key) => !variablesIn(keys[key]).has(name)));
@@ -101,5 +119,5 @@ export async function unset(source: GitSource, names: readonly string[], flags: 
     throw new CliError(`${scope ?? source.name} has no variable ${checkName(absent)} of its own; ${advice}`);
   });
   context.stdout.write(`Unset ${printable(names.join(', '))} for ${scope ?? `all projects of ${source.name}`}.\n`);
-  await deploy(source, flags, context);
+  await deploy(source, scope, flags, context);
 }

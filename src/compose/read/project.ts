@@ -146,8 +146,7 @@ const OPTIONAL = ['hostname', 'ipc', 'network_mode', 'pid', 'platform', 'restart
 const withoutBlanks = (service: Tree): Tree =>
   OPTIONAL.filter((key) => child(service, key)?.value === '').reduce((rest, key) => without(rest, key), service);
 
-export function readProject(options: ProjectOptions, files: Files, warn: Warn): Project {
-  const sources = new Sources(files, options.cwd, warn);
+function identify(options: ProjectOptions, sources: Sources) {
   const { paths, directory, variables } = locate(options, sources);
   const documents = paths.flatMap((path) => sources.yaml(path).map((tree) => ({ path, tree })));
   if (documents.length === 0) throw errorAt({ file: sources.shown(paths[0] ?? ''), line: 0 }, 'it is empty');
@@ -156,6 +155,16 @@ export function readProject(options: ProjectOptions, files: Files, warn: Warn): 
     ? interpolate(textOf(written, 'name'), written.at, { ...sources.scope(variables), warn: () => undefined })
     : '';
   const name = projectName(options.name ?? variables('COMPOSE_PROJECT_NAME'), inFile || posix.basename(directory));
+  return { paths, directory, variables, documents, name };
+}
+
+/** The name of a project, which may be known although a variable or an `env_file` is missing. */
+export const readName = (options: ProjectOptions, files: Files): string =>
+  identify(options, new Sources(files, options.cwd, () => undefined)).name;
+
+export function readProject(options: ProjectOptions, files: Files, warn: Warn): Project {
+  const sources = new Sources(files, options.cwd, warn);
+  const { paths, directory, variables, documents, name } = identify(options, sources);
   const lookup: Lookup = (key) => (key === 'COMPOSE_PROJECT_NAME' ? name : variables(key));
   const model = readModel(documents, { sources, homeDir: options.homeDir, directory, lookup, parents: [] });
 

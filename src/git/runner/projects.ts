@@ -5,7 +5,7 @@ import { objectName } from '../../api/skein/compose-names.js';
 import { REPOSITORIES, type GitSettings } from '../../api/skein/git-sources.js';
 import type { Files } from '../../compose/files.js';
 import { ComposeError, errorAt, quote } from '../../compose/problems.js';
-import { NAMES, readProject, type Project } from '../../compose/read/project.js';
+import { NAMES, readName, readProject, type Project } from '../../compose/read/project.js';
 import { child, entriesOf, itemsOf, mapEntries, plain, textAt, without, type Tree } from '../../compose/read/tree.js';
 import { translate } from '../../compose/translate/translate.js';
 import { Warnings } from '../../compose/warnings.js';
@@ -86,9 +86,24 @@ export interface Place {
   readonly slug?: string | undefined;
 }
 
+/** The name that one of several projects will have. It may need variables of its own before it can be admitted. */
+export function expectedName({ settings, keys }: Reader, files: TreeFiles, directory: string): string | undefined {
+  if (hasOneProject(settings)) return undefined;
+  const env = Object.fromEntries(storedVariables(keys));
+  try {
+    return readName({ cwd: posix.join(files.top, directory), homeDir: HOME, env, paths: settings.files }, files);
+  } catch (error) {
+    // Reading the whole project reports it.
+    if (error instanceof ComposeError) return undefined;
+    throw error;
+  }
+}
+
 /** Adds the file `.env`, and returns the environment. All variables of a source of previews are its project's own. */
-function addVariables({ settings, keys }: Reader, files: TreeFiles, directory: string): Record<string, string> {
-  const name = settings.projects.find((one) => one.directory === directory)?.name;
+function addVariables(reader: Reader, files: TreeFiles, directory: string): Record<string, string> {
+  const { settings, keys } = reader;
+  const name =
+    settings.projects.find((one) => one.directory === directory)?.name ?? expectedName(reader, files, directory);
   const shared = storedVariables(keys);
   const own = settings.previews ? shared : name ? storedVariables(keys, objectName(name)) : new Map<string, string>();
   const cwd = posix.join(files.top, directory);

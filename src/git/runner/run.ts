@@ -18,7 +18,7 @@ import { maskOf } from './log.js';
 import { needsOf } from './pod-security.js';
 import { hashOf, poll } from './poll.js';
 import { slugOf } from './preview-project.js';
-import { directoriesIn, filesOf, MAX_PROJECTS, readAt, revisionOf, type Revision } from './projects.js';
+import { directoriesIn, expectedName, filesOf, MAX_PROJECTS, readAt, revisionOf, type Revision } from './projects.js';
 import { emptySlot, withAbsences } from './slots.js';
 
 const LONGEST_PAUSE_MS = 5 * 60_000;
@@ -66,7 +66,8 @@ async function deployProjects(run: Run, heads: Heads): Promise<void> {
       const { project } = readAt(run, revision, files, { directory });
       return { directory, name: project.name.slice(0, 200), needs: needsIn(project, files) };
     } catch (error) {
-      return { directory, error: oneLine(maskOf(run.keys, files.secrets)(failureText(error)), 400) };
+      const expected = expectedName(run, files, directory)?.slice(0, 200);
+      return { directory, expected, error: oneLine(maskOf(run.keys, files.secrets)(failureText(error)), 400) };
     }
   });
   const targets = settings.projects.map((one) => ({ ...one, namespace: objectName(one.name) }));

@@ -169,10 +169,14 @@ export function everyday(cluster: Cluster): void {
     await stacks.push({
       'proxy/compose.yaml': on({ name: 'edge' }, { ports: ['8093:80'] }),
       'proxy/www/index.html': 'proxy',
-      'app/compose.yaml': on({ external: true }, { networks: { edge: { aliases: ['backend'] } } }),
+      'app/compose.yaml': on({ external: true }, { networks: { edge: { aliases: ['backend'] } }, env_file: '.env' }),
       'app/www/index.html': 'app',
     });
-    dump(await git(['add', 'stacks', ...server.flags('stacks'), '--path', '*', ...OFTEN]));
+    assert.match(await git(['add', 'stacks', ...server.flags('stacks'), '--path', '*', ...OFTEN], 1), /app: .*env set/);
+    assert.match(await git(['env', 'set', 'stacks', 'A=1'], 2), /several projects/);
+    assert.match(await git(['env', 'set', 'stacks', '-p', 'app', 'A=1']), /not admitted yet/);
+    await git(['add', 'stacks']);
+    assert.equal(await inPod('echo $A', 'app'), '1\n');
     // This BusyBox resolves names only with nslookup.
     const fetch = `wget -T 3 -qO- $(nslookup -type=a backend | awk '/^Address: / { print $2 }')`;
     await until('the proxy reaches it', async () => (await inPod(fetch, 'proxy')) === 'app');

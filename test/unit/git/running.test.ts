@@ -60,7 +60,7 @@ describe("the process of a runner's run", () => {
 
   it('leaves a note for the next container, in case the kernel kills both processes', async () => {
     // The copy stands for the volume as it is at the moment of such a kill.
-    await processThat('require("fs").copyFileSync(__dirname + "/running", __dirname + "/left")').run();
+    await processThat('require("fs").cpSync(process.env.TMPDIR, __dirname + "/left", { recursive: true })').run();
     const next = new RunProcess([join(folder, 'run.cjs')], join(folder, 'left'));
     assert.ok(next.wasKilled);
     await next.run();
