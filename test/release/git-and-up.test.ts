@@ -22,7 +22,7 @@ const GRANTS: Readonly<Record<string, (outside: string) => string[]>> = {
 const BUILDS: Readonly<Record<string, readonly (readonly string[])[]>> = {
   storage: [['storage:1', '.']],
   build: [
-    ['built:1', 'context', '-f', 'context/Recipe', '--target', 'wanted'],
+    ['built:1', 'context', '-f', 'context/Recipe', '--target', 'wanted', '--add-host', 'built.test:127.0.0.9'],
     ['configured:1', '.'],
   ],
 };

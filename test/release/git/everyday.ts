@@ -177,8 +177,7 @@ export function everyday(cluster: Cluster): void {
     assert.match(await git(['env', 'set', 'stacks', '-p', 'app', 'A=1']), /not admitted yet/);
     await git(['add', 'stacks']);
     assert.equal(await inPod('echo $A', 'app'), '1\n');
-    // This BusyBox resolves names only with nslookup.
-    const fetch = `wget -T 3 -qO- $(nslookup -type=a backend | awk '/^Address: / { print $2 }')`;
+    const fetch = `timeout 3 wget -qO- http://$(nslookup -type=a backend | awk '/^Address: / { print $2 }')`;
     await until('the proxy reaches it', async () => (await inPod(fetch, 'proxy')) === 'app');
     const uids = async () => (await get('/api/v1/namespaces/proxy/pods')).items.map((one: Json) => one.metadata.uid);
     const before = await uids();
