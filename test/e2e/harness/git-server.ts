@@ -56,6 +56,8 @@ export class GitServer {
   connections = 0;
   /** The commit statuses that were posted. */
   readonly statuses: Record<string, string>[] = [];
+  /** HTTPS waits for this before it lists the branches. */
+  beforeListing: (() => Promise<void>) | undefined;
   folder = '';
   private address = '';
   private servers: Server[] = [];
@@ -141,6 +143,7 @@ export class GitServer {
       return response.writeHead(201).end();
     }
     if (authorization !== `Basic ${btoa(`git:${TOKEN}`)}`) return response.writeHead(401).end();
+    if (path.endsWith('/info/refs')) await this.beforeListing?.();
     const cgi = { PATH_INFO: path, QUERY_STRING: query, REQUEST_METHOD: request.method, CONTENT_TYPE: type };
     const env = { ...process.env, ...ENV, ...cgi, GIT_PROJECT_ROOT: this.folder, GIT_HTTP_EXPORT_ALL: '1' };
     const backend = spawn('git', ['http-backend'], { env, stdio: ['pipe', 'pipe', 'ignore'] });

@@ -20,9 +20,9 @@ export function everyday(cluster: Cluster): void {
   const file = (more = {}) => ({
     'compose.yaml': composeFile({ web: { ...web, volumes: ['./www:/www:ro', ...web.volumes.slice(1)], ...more } }),
   });
-  const podOf = async (namespace = 'blog') =>
+  const podOf = async (namespace = 'diary') =>
     (await cluster.readyPods(1, namespace, 'compose.skein.dev/service=web'))[0].metadata;
-  const inPod = async (script: string, namespace = 'blog') =>
+  const inPod = async (script: string, namespace = 'diary') =>
     cluster.kubectlMust(1, ['exec', '-n', namespace, (await podOf(namespace)).name, '--', 'sh', '-c', script]);
   const atLocalhost = (port: number, text: string) =>
     until(`localhost:${port} serves ${text}`, async () => {
@@ -38,27 +38,27 @@ export function everyday(cluster: Cluster): void {
   }
 
   it('adopts it without replacing a pod or closing a port, and goes back to up and forth', async () => {
-    clone = await server.create('blog');
+    clone = await server.create('diary');
     const files = { '.gitignore': '.env', '.env': `PASSWORD=${PASSWORD}\n`, 'data/.gitkeep': '' };
     first = await clone.push({ ...file(), ...files, 'www/index.html': 'one', 'mnt-a\\x2db.mount': '' });
     await byHand('up');
     const { uid } = await podOf();
-    const flags = ['--adopt', 'blog', '--env-file', `${clone.directory}/.env`, ...OFTEN];
+    const flags = ['--adopt', 'diary', '--env-file', `${clone.directory}/.env`, ...OFTEN];
     const added = await git([
       'add',
-      'blog',
-      ...server.flags('blog'),
+      'diary',
+      ...server.flags('diary'),
       ...flags,
       '--status-token-file',
       server.file('token'),
     ]);
     assert.doesNotMatch(added, /Warning/);
-    await git(['pause', 'blog']);
-    assert.match(await byHand('up'), /No changes[^]*after skein git resume blog/);
-    assert.match(await git(['ls']), /blog +main +- +Changed .*skein up has deployed web/);
-    await git(['resume', 'blog']);
-    assert.match(await git(['sync', 'blog', '--force']), /No changes[^]*blog is up to date/);
-    await ends('blog', await clone.push({ 'compose.yaml': composeFile({ web }) }), 'Deployed');
+    await git(['pause', 'diary']);
+    assert.match(await byHand('up'), /No changes[^]*after skein git resume diary/);
+    assert.match(await git(['ls']), /diary +main +- +Changed .*skein up has deployed web/);
+    await git(['resume', 'diary']);
+    assert.match(await git(['sync', 'diary', '--force']), /No changes[^]*diary is up to date/);
+    await ends('diary', await clone.push({ 'compose.yaml': composeFile({ web }) }), 'Deployed');
     assert.equal((await podOf()).uid, uid);
     for (const port of [8090, 8091]) await atLocalhost(port, 'one');
   });
@@ -71,45 +71,45 @@ export function everyday(cluster: Cluster): void {
     await clone.git(['checkout', '-b', 'next']);
     await clone.push({ 'www/index.html': 'unreleased' }, 'next');
     await clone.git(['checkout', 'main']);
-    await clone.git(['--git-dir', server.file('team/blog.git'), 'symbolic-ref', 'HEAD', 'refs/heads/next']);
-    assert.equal(await git(['sync', 'blog']), 'blog is up to date.\n');
+    await clone.git(['--git-dir', server.file('team/diary.git'), 'symbolic-ref', 'HEAD', 'refs/heads/next']);
+    assert.equal(await git(['sync', 'diary']), 'diary is up to date.\n');
     await serves(':8090', 'one');
   });
 
   it('sets and unsets one variable', async () => {
-    assert.match(await git(['env', 'set', 'blog', "NOTE=it's $5 #1"]), /\+ variable NOTE/);
+    assert.match(await git(['env', 'set', 'diary', "NOTE=it's $5 #1"]), /\+ variable NOTE/);
     assert.equal(await inPod('echo "$PASSWORD $NOTE"'), `${PASSWORD} it's $5 #1\n`);
-    assert.match(await git(['env', 'ls', 'blog']), /^\(all\) +PASSWORD +\*+\nblog +NOTE +\*+$/m);
-    assert.match(await git(['env', 'unset', 'blog', 'NOTE']), /- variable NOTE/);
-    assert.match(await git(['env', 'unset', 'blog', 'NOTE'], 1), /has no variable NOTE/);
+    assert.match(await git(['env', 'ls', 'diary']), /^\(all\) +PASSWORD +\*+\ndiary +NOTE +\*+$/m);
+    assert.match(await git(['env', 'unset', 'diary', 'NOTE']), /- variable NOTE/);
+    assert.match(await git(['env', 'unset', 'diary', 'NOTE'], 1), /has no variable NOTE/);
   });
 
   it('says what runs after a rollback and a stop', async () => {
-    const [before] = (await status('blog')).deployments;
-    await ends('blog', await clone.push({ 'www/index.html': 'two' }), 'Deployed');
+    const [before] = (await status('diary')).deployments;
+    await ends('diary', await clone.push({ 'www/index.html': 'two' }), 'Deployed');
     await byHand('rollback');
-    assert.match(await git(['ls']), new RegExp(`blog +main +${before?.commit.slice(0, 8)} +RolledBack`));
-    assert.match(await git(['sync', 'blog']), /^blog was changed by hand: \w{8} runs; .*--force/);
+    assert.match(await git(['ls']), new RegExp(`diary +main +${before?.commit.slice(0, 8)} +RolledBack`));
+    assert.match(await git(['sync', 'diary']), /^diary was changed by hand: \w{8} runs; .*--force/);
     await byHand('stop');
-    assert.match(await git(['ls']), /blog +main +\w{8} +Stopped/);
-    await git(['sync', 'blog', '--force']);
+    assert.match(await git(['ls']), /diary +main +\w{8} +Stopped/);
+    await git(['sync', 'diary', '--force']);
     await serves(':8090', 'two');
   });
 
   it('deploys a commit of its history or a tag, and keeps it until told otherwise', async () => {
     await clone.git(['tag', '-a', '-m', 'release', 'v2']);
     await clone.git(['push', 'origin', 'v2']);
-    dump(await git(['deploy', 'blog', first.slice(0, 8)]));
+    dump(await git(['deploy', 'diary', first.slice(0, 8)]));
     await clone.push({ 'www/index.html': 'three' });
-    assert.match(await git(['sync', 'blog']), /^blog is pinned to/);
+    assert.match(await git(['sync', 'diary']), /^diary is pinned to/);
     await serves(':8090', 'one');
-    assert.match(await git(['deploy', 'blog', 'v9'], 1), /has no tag v9\nNothing was changed/);
-    await git(['deploy', 'blog', 'v2']);
+    assert.match(await git(['deploy', 'diary', 'v9'], 1), /has no tag v9\nNothing was changed/);
+    await git(['deploy', 'diary', 'v2']);
     await serves(':8090', 'two');
-    const history = await git(['history', 'blog']);
+    const history = await git(['history', 'diary']);
     dump(history + (await git(['ls'])));
-    assert.match(history, new RegExp(`Running .*\nblog +${first.slice(0, 8)} +Deployed`));
-    await git(['deploy', 'blog', '--latest']);
+    assert.match(history, new RegExp(`Running .*\ndiary +${first.slice(0, 8)} +Deployed`));
+    await git(['deploy', 'diary', '--latest']);
     await serves(':8090', 'three');
   });
 
@@ -119,7 +119,7 @@ export function everyday(cluster: Cluster): void {
       const { page, errors } = await browser.page();
       await page.goto((await skein('ui', '--no-open')).stdout.trim());
       await page.getByRole('link', { name: 'Projects' }).first().click();
-      await page.getByRole('link', { name: 'blog', exact: true }).first().click();
+      await page.getByRole('link', { name: 'diary', exact: true }).first().click();
       await page.getByRole('tab', { name: 'Git' }).click();
       assert.match(await page.getByLabel('Earlier deployments').innerText(), new RegExp(first.slice(0, 8)));
       await page.getByRole('tab', { name: 'Variables' }).click();
@@ -139,26 +139,62 @@ export function everyday(cluster: Cluster): void {
     }
   });
 
+  const begins = (commit: string) =>
+    until(`${commit} begins`, async () => (await status('diary')).deployments[0]?.commit === commit);
+
+  it('ends the status of a commit that waits for its image when a newer one comes', async () => {
+    const waiting = await clone.push(file({ image: 'late:1', pull_policy: 'never' }));
+    await ends('diary', waiting, 'Waiting');
+    await ends('diary', await clone.push(file()), 'Deployed');
+    const states = server.statuses.filter((one) => one['path']?.endsWith(waiting)).map((one) => one['state']);
+    assert.deepEqual(states, ['pending', 'error']);
+  });
+
+  it('takes back a commit that came between the listing and the fetch, and was then withdrawn', async () => {
+    await git(['pause', 'diary']);
+    const listed = await clone.push({ README: 'listed' });
+    const withdrawn = await clone.push({ 'www/index.html': 'withdrawn' }, 'aside');
+    await clone.git(['reset', '--hard', listed]);
+    const setBranch = (commit: string) => clone.git(['push', '-f', 'origin', `${commit}:refs/heads/main`]);
+    let listings = 0;
+    // The main process lists the branches, then the run, and then its fetch.
+    server.beforeListing = async () => void (++listings === 3 && (await setBranch(withdrawn)));
+    await git(['resume', 'diary']);
+    await begins(withdrawn);
+    await setBranch(listed);
+    await ends('diary', listed, 'Deployed');
+    await serves(':8090', 'three');
+  });
+
+  it('reports a run whose whole container was killed, and then finishes it', async () => {
+    const [{ metadata, spec, status: pod }] = await cluster.readyPods(1, 'git-diary', '');
+    const commit = await clone.push(file({ working_dir: '/www' }));
+    await begins(commit);
+    await cluster.lab.docker(Number(spec.nodeName.at(-1)), 'kill', pod.containerStatuses[0].containerID.split('//')[1]);
+    await ends('diary', commit, 'Deployed');
+    assert.match(await cluster.kubectlMust(1, ['logs', '-n', 'git-diary', metadata.name]), /the run was killed/);
+  });
+
   it('gives a push no new port or path until an administrator allows it', async () => {
-    await ends('blog', await clone.push(file({ ports: [...web.ports, '8092:80'] })), 'Held');
-    assert.match(await git(['add', 'blog'], 1), /does not get port 8092 at localhost; --yes/);
-    await git(['add', 'blog', '--yes']);
+    await ends('diary', await clone.push(file({ ports: [...web.ports, '8092:80'] })), 'Held');
+    assert.match(await git(['add', 'diary'], 1), /does not get port 8092 at localhost; --yes/);
+    await git(['add', 'diary', '--yes']);
     await atLocalhost(8092, 'three');
     const media = server.file('media');
     await cluster.lab.exec(1, ['sh', '-c', `mkdir -p ${media}/films && echo film >${media}/films/a`]);
     const { message = '' } = await ends(
-      'blog',
+      'diary',
       await clone.push(file({ volumes: [...web.volumes, `${media}/films:/films`] })),
       'Failed',
     );
-    assert.ok(message.includes(`skein git add blog --allow-path ${media}/films `), message);
-    await git(['add', 'blog', '--allow-path', media, '--accept']);
+    assert.ok(message.includes(`skein git add diary --allow-path ${media}/films `), message);
+    await git(['add', 'diary', '--allow-path', media, '--accept']);
     assert.equal(await inPod('cat /films/a'), 'film\n');
-    assert.match(await git(['add', 'blog', '--allow-path', `${media}/films`], 1), /cannot both be allowed/);
+    assert.match(await git(['add', 'diary', '--allow-path', `${media}/films`], 1), /cannot both be allowed/);
   });
 
   it('holds a file that is committed to a directory which has become a volume', async () => {
-    const { message = '' } = await ends('blog', await clone.push({ 'data/settings': '' }), 'Held');
+    const { message = '' } = await ends('diary', await clone.push({ 'data/settings': '' }), 'Held');
     assert.match(message, /what Git has at \.\/data does not arrive/);
   });
 

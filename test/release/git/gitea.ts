@@ -97,4 +97,9 @@ export function withGitea(cluster: Cluster): void {
     await serves(':8083', 'two');
     assert.equal((await api(`repos/team/blog/commits/${commit}/status`)).state, 'success');
   });
+
+  it('returns to a commit that no branch or tag names', async () => {
+    await git(['deploy', 'blog', await clone.git(['rev-parse', 'HEAD~'])]);
+    await serves(':8083', 'one');
+  });
 }
