@@ -3,7 +3,7 @@ import { HOGS, type Resource } from '../../chaos/crowd/hogs.js';
 import { hogObject } from '../../chaos/crowd/pods.js';
 import { app, inTurn, lab, ROLLED_OUT, script, sees, type Act, type Suite } from './case.js';
 
-/** A pressure outlasts its cause by five minutes, and images are collected every five minutes. */
+/** The report of a shortage outlasts its cause by five minutes, and images are collected every five minutes. */
 export const LONG_MS = 480_000;
 
 /** Starts a pod that waits for {@link unleash}, because a machine under pressure admits no new one. */
@@ -29,6 +29,12 @@ const SLOW_PROCESSOR = `while read -r group; do for file in "$group"/cpu.{max,cf
 const busy = (resources: object) =>
   app({ ...script('while :; do :; done'), resources }, {}, { strategy: { type: 'Recreate' } });
 
+const holding = (name: string, mebibytes: number, ...flags: string[]) =>
+  `kubectl run ${name} --image busybox:skein ${flags.join(' ')} --overrides '{"spec": {"terminationGracePeriodSeconds": 1}}' -- \\
+    sh -c 'dd if=/dev/zero bs=${mebibytes}M count=1 | (head -c 1; httpd -f)'
+  kubectl wait pod/${name} --for condition=Ready
+`;
+
 const INODES = [/Pod default\/inodes used the most: \d+ inodes/, /repair the program that makes so many/] as const;
 const PROCESSES = [/Pod default\/processes used the most: \d+ processes/, /Repair the program that leaks/] as const;
 const MEMORY = [/Pod default\/app-.* memory/, /Set `resources.limits.memory`/] as const;
@@ -40,25 +46,42 @@ export const pressure: Suite = {
   prepare: lab('confine', 1),
   cases: [
     {
-      when: 'pods take all inodes, processes and memory',
+      when: 'a sleeping pod is wanted, and another has taken its memory',
+      provoke: `${holding('wiki', 600, '--annotations skein.dev/sleep-after=1m')}
+        kubectl wait pod/wiki --for 'jsonpath={.status.containerStatuses[0].state.waiting.reason}=Sleeping' --timeout 3m
+        ${holding('shop', 600)}
+        until kubectl exec shop -- wget -qO- 127.0.0.1/etc/passwd; do sleep 1; done
+        kubectl annotate pod/wiki skein.dev/sleep-after-`,
+      expect: {
+        NodeWakeWaitsForMemory: [
+          /Pod default\/wiki needs 6\d\d MiB .* Pod default\/shop holds/,
+          /Stop or move one of these pods/,
+        ],
+        WorkloadProblem: [/cannot wake/, /Free memory on that node/],
+      },
+      fix: `kubectl delete pod shop
+        kubectl wait pod/wiki --for 'jsonpath={.status.containerStatuses[0].state.running}'
+        kubectl delete pod wiki`,
+    },
+    {
+      when: 'a pod takes all memory',
+      patienceMs: LONG_MS,
+      provoke: cache({}),
+      expect: { NodeMemoryPressure: MEMORY, NodeShortOfMemory: MEMORY },
+      fix: cache({ limits: { memory: '128Mi' } }),
+    },
+    {
+      when: 'pods take all inodes and processes',
       patienceMs: LONG_MS,
       provoke: inTurn(
         hog('inodes'),
         hog('processes'),
-        cache({}),
-        sees({ NodeMemoryPressure: MEMORY }),
         unleash('inodes'),
         sees({ NodeDiskPressure: INODES }),
         unleash('processes'),
       ),
-      expect: {
-        NodeMemoryPressure: MEMORY,
-        NodeShortOfMemory: MEMORY,
-        NodeShortOfInodes: INODES,
-        NodePIDPressure: PROCESSES,
-        NodeShortOfProcesses: PROCESSES,
-      },
-      fix: `printed ps; kubectl delete pod inodes processes\n${cache({ limits: { memory: '128Mi' } })}`,
+      expect: { NodeShortOfInodes: INODES, NodePIDPressure: PROCESSES, NodeShortOfProcesses: PROCESSES },
+      fix: 'printed ps; kubectl delete pod inodes processes',
     },
     {
       when: 'a pod takes all CPU time',
