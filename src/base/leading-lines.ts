@@ -27,6 +27,19 @@ export class LeadingLines {
     return Buffer.concat(parts).toString();
   }
 
+  /** Rejects if the stream ends first. */
+  async bytes(count: number): Promise<Buffer> {
+    const parts = [this.unread];
+    for (let size = this.unread.length; size < count; size += parts.at(-1)?.length ?? 0) {
+      const next = await this.chunks.next();
+      if (next.done) throw new RangeError('the stream has ended early');
+      parts.push(next.value);
+    }
+    const all = parts.length > 1 ? Buffer.concat(parts) : this.unread;
+    this.unread = all.subarray(count);
+    return all.subarray(0, count);
+  }
+
   async *rest(): AsyncGenerator<Buffer> {
     if (this.unread.length > 0) yield this.unread;
     yield* { [Symbol.asyncIterator]: () => this.chunks };

@@ -11,7 +11,7 @@ describe('skein git', function () {
   const { server, git, skein, ends, serves } = useGit(cluster);
 
   it('builds and deploys a repository, follows a push, and leaves the project running when it is removed', async () => {
-    // `builds.test.ts` has Buildah.
+    // The first build is the classic builder's, and the second Buildah's.
     await buildah.install('too old');
     const clone = await server.create('shop');
     await clone.push({
@@ -25,7 +25,9 @@ describe('skein git', function () {
       /Step 3\/3[^]*Every push is now deployed/,
     );
     await serves(':8080', 'ONE');
+    await buildah.install('current');
     await ends('shop', await clone.push({ text: 'two' }), 'Deployed');
+    assert.match(await git(['logs', 'shop']), /STEP 3\/3/);
     assert.match(await git(['ls']), /^shop +shop +main +\w{8} +Deployed +\w+ +Change text$/m);
     await git(['remove', 'shop', '--yes']);
     await serves(':8080', 'TWO');

@@ -1,5 +1,6 @@
 /** Builds on a real node. `SKEIN_E2E_RUNTIME` and `SKEIN_TEST_BUILDAH` choose other programs. */
-import { BUILD_PATIENCE_MS, useBuilds } from '../e2e/harness/builds.js';
+import { BASE, BUILD_PATIENCE_MS, useBuilds } from '../e2e/harness/builds.js';
+import { openRegistry } from '../e2e/harness/registry.js';
 import { classicBuilder } from './builds/classic.js';
 import { confinement } from './builds/confinement.js';
 import { dockerfileReference } from './builds/reference.js';
@@ -12,4 +13,23 @@ describe('builds', function () {
   describe('the cache, and the options of a Compose file', () => cacheAndOptions(lab));
   describe('limits and confinement', () => confinement(lab));
   if (lab.cluster.lab.runtime === 'docker') describe('on a node without Buildah', () => classicBuilder(lab));
+});
+
+describe('builds on a worker', function () {
+  this.timeout(BUILD_PATIENCE_MS);
+  const { cluster, builds } = useBuilds({ onWorker: true });
+
+  it("use Buildah, with the project's pull secret", async () => {
+    const registry = await openRegistry(cluster.lab, 2, { 'team/base': 'ada:right' });
+    try {
+      await builds(`FROM ${BASE}\nRUN <<END\ntrue\nEND\n`);
+      const login = [`--docker-server=${registry.address}`, '--docker-username=ada', '--docker-password=right'];
+      await cluster.kubectlMust(1, ['create', '-n', 'shop', 'secret', 'docker-registry', 'login', ...login]);
+      const patch = JSON.stringify({ imagePullSecrets: [{ name: 'login' }, { name: 'absent' }] });
+      await cluster.kubectlMust(1, ['patch', '-n', 'shop', 'serviceaccount', 'default', '-p', patch]);
+      await builds(`FROM ${registry.address}/team/base:1\nRUN true`);
+    } finally {
+      registry.close();
+    }
+  });
 });

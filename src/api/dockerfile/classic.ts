@@ -12,14 +12,20 @@ const FLAGS = new Map([
 ]);
 
 const isRepository = (source: string) =>
-  /^(?:git@|git:\/\/|ssh:\/\/)/.test(source) || (/^https?:/.test(source) && /\.git(?:[#?]|$)/.test(source));
+  /^(?:git@|git:\/\/|ssh:\/\/)/.test(source) || (/^(?:https?:|\$)/.test(source) && /\.git(?:[#?]|$)/.test(source));
 
-function unsupportedIn({ keyword, flags, rest, documents }: Instruction): string | undefined {
+export const addsRepository = ({ keyword, rest }: Instruction): boolean =>
+  keyword === 'ADD' &&
+  wordsOf(rest, '\\')
+    .slice(0, -1)
+    .some(({ word }) => isRepository(word.replaceAll(/["'[,]/g, '')));
+
+function unsupportedIn(step: Instruction): string | undefined {
+  const { keyword, flags, documents } = step;
   if (documents.length > 0) return 'a here-document';
   const flag = flags.map(nameOfFlag).find((name) => FLAGS.get(keyword)?.includes(name) === false);
   if (flag !== undefined) return `${keyword} --${flag.slice(0, 40)}`;
-  const sources = keyword === 'ADD' ? wordsOf(rest, '\\').slice(0, -1) : [];
-  return sources.some(({ word }) => isRepository(word)) ? 'ADD of a Git repository' : undefined;
+  return addsRepository(step) ? 'ADD of a Git repository' : undefined;
 }
 
 /** The first thing that it cannot build, as `line 3: RUN --mount`. */

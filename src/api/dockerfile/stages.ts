@@ -21,8 +21,27 @@ export interface Stages {
   readonly outside: readonly { readonly name: string; readonly platform: string }[];
 }
 
-const MAX_STAGES = 200;
-const MAX_GLOBALS = 500;
+/** An agent does this work between two other events, so it is bounded well above what a real file needs. */
+const MAX = { stages: 200, instructions: 2000, flags: 2000, globals: 500, patterns: 50 };
+const MAX_NAME_CHARACTERS = 512;
+
+function checkSize({ instructions }: Dockerfile): void {
+  const froms = instructions.filter(({ keyword }) => keyword === 'FROM');
+  const globals = instructions.slice(0, froms[0] && instructions.indexOf(froms[0])).map(({ rest }) => rest);
+  const flags = instructions.flatMap((one) => one.flags);
+  const expandable = [...globals, ...froms.map(({ rest }) => rest), ...flags].join(' ');
+  const counts = {
+    stages: froms.length,
+    instructions: instructions.length,
+    flags: flags.length,
+    globals: wordsOf(globals.join(' '), '\\').length,
+    patterns: expandable.match(/\$\{\w{1,256}[#%/]/g)?.length ?? 0,
+  };
+  for (const what of Object.keys(MAX) as (keyof typeof MAX)[])
+    if (counts[what] > MAX[what]) throw new DockerfileError(`it has more than ${MAX[what]} ${what}`);
+  if (flags.some((flag) => flag.split(',').length > MAX.patterns))
+    throw new DockerfileError('a flag has too many fields');
+}
 
 /** The names after `--from=`, and after `from=` in `--mount`. */
 export function sourcesOf({ flags, isDeferred }: Instruction): string[] {
@@ -50,29 +69,35 @@ function read({ instructions, escape }: Dockerfile, given: Variables, predefined
         const [name = ''] = word.split('=', 1);
         const value = given.get(name) ?? (name === word ? undefined : expand(word.slice(name.length + 1)));
         if (value !== undefined) globals.set(name, value);
-        if (globals.size > MAX_GLOBALS) throw new DockerfileError(`it has more than ${MAX_GLOBALS} global arguments`);
       }
     }
-    if (all.length > MAX_STAGES) throw new DockerfileError(`it has more than ${MAX_STAGES} stages`);
   }
   return { all, globals };
 }
 
+function lastNamed(stages: readonly Stage[], written: string): Stage | undefined {
+  const name = written.length > MAX_NAME_CHARACTERS ? '' : written.toLowerCase();
+  return name ? stages.findLast((one) => one.name === name) : undefined;
+}
+
 /** A stage starts only from an earlier one, but may read any. */
 export const parentOf = (all: readonly Stage[], stage: Stage): Stage | undefined =>
-  all.slice(0, all.indexOf(stage)).findLast(({ name }) => name !== '' && name === stage.base.toLowerCase());
+  lastNamed(all.slice(0, all.indexOf(stage)), stage.base);
 
 export const stageNamed = (all: readonly Stage[], name: string): Stage | undefined =>
-  /^\d+$/.test(name) ? all[Number(name)] : all.findLast((one) => one.name !== '' && one.name === name.toLowerCase());
+  /^\d{1,3}$/.test(name) ? all[Number(name)] : lastNamed(all, name);
 
 /** Throws {@link DockerfileError}. */
 export function stagesOf(file: Dockerfile, target: string, given: Variables, predefined: Variables): Stages {
+  checkSize(file);
   const { all, globals } = read(file, given, predefined);
   const last = target ? stageNamed(all, target) : all.at(-1);
   if (!last) throw new DockerfileError(target ? `it has no stage ${target.slice(0, 100)}` : 'it has no FROM');
   const needed = new Set([last]);
   const outside = new Map<string, Stages['outside'][number]>();
   const use = (stage: Stage | undefined, name: string, platform: string) => {
+    if (name.length + platform.length > MAX_NAME_CHARACTERS)
+      throw new DockerfileError('the name of an image is too long');
     if (stage) needed.add(stage);
     else if (name !== 'scratch') outside.set(`${name} ${platform}`, { name, platform });
   };

@@ -10,8 +10,8 @@ export type Variables = ReadonlyMap<string, string>;
 /** A few lines that each double a value would otherwise fill the memory. */
 const MAX_CHARACTERS = 65_536;
 const MAX_DEPTH = 16;
-/** A pattern is tried at every position of its value, which is at most an image's name. */
-const MAX_MATCHED_CHARACTERS = 512;
+/** The time of a match is the product of the first two. A value is at most an image's name. */
+const MATCH = { value: 512, pattern: 64, replacement: 128 };
 
 const expressionOf = (glob: string) =>
   glob.replaceAll(/\W/gu, (one) =>
@@ -71,7 +71,7 @@ class Expansion {
     if (operator.endsWith('+')) return isSet ? operand : '';
     if (operator.endsWith('?') && !isSet) throw new DockerfileError(`${name}: ${operand || 'it must be set'}`);
     if (!operator || operator.endsWith('?') || !value) return value ?? '';
-    if (Math.max(value.length, operand.length, replacement.length) > MAX_MATCHED_CHARACTERS)
+    if (value.length > MATCH.value || operand.length > MATCH.pattern || replacement.length > MATCH.replacement)
       throw new DockerfileError(`${name} is too long for a pattern`);
     if (!operator.startsWith('/')) return trimmed(value, operator, operand);
     const matcher = compilePattern(`(?s)${expressionOf(operand)}`).matcher(value);

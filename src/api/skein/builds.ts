@@ -10,13 +10,14 @@ export const BUILDS_PREFIX = '/skein/v1/builds/';
 export const BUILD_SUBRESOURCE = 'build';
 /** On the pod that a build runs beside. */
 export const BUILD_LABEL = 'skein.dev/build';
-/** The name of the context's first entry, which holds exactly the text of `dockerfile`. */
+/** The name of the context's first entry, which is the Dockerfile. */
 export const DOCKERFILE = '.dockerfile.skein';
 /** The context's directory with the additional contexts, each under its index. */
 export const CONTEXTS = '.contexts.skein';
 /** An additional context that is an image starts with this. */
 export const IMAGE_CONTEXT = 'docker-image://';
 export const MAX_BUILD_LINE_BYTES = 2 ** 20;
+export const MAX_DOCKERFILE_BYTES = 2 ** 20;
 export const MAX_BUILD_MS = 6 * 3_600_000;
 export const MAX_CONTEXT_BYTES = 384 * 2 ** 20;
 export const DEFAULT_BUILD_LIMITS = { memoryBytes: 2 * 2 ** 30, diskBytes: 10 * 2 ** 30, timeoutMs: 30 * 60_000 };
@@ -37,8 +38,13 @@ const OPTIONS = {
   /** Each is `NAME:ADDRESS`. */
   hosts: optional(listOf(text)),
 };
-/** Release 0.4 sends no `dockerfile`, and gets Docker's classic builder. */
-const REQUEST = { ...OPTIONS, dockerfile: optional(text), diskBytes: number, timeoutMs: number };
+const REQUEST = {
+  ...OPTIONS,
+  diskBytes: number,
+  timeoutMs: number,
+  /** The diff IDs of layers that the node may leave out of the image. */
+  knownLayers: optional(listOf(text)),
+};
 
 export type BuildOptions = ValuesOf<typeof OPTIONS>;
 export type BuildRequest = ValuesOf<typeof REQUEST>;
@@ -46,7 +52,7 @@ export const isBuildRequest = record(REQUEST);
 
 /** An empty message shows that the build goes on. */
 export interface BuildMessage {
-  /** The first message of a node that reads `dockerfile`. Release 0.4 sends none. */
+  /** The first message of a node that reads the Dockerfile. Release 0.4 sends none. */
   readonly readsDockerfile?: true;
   readonly log?: string;
   readonly error?: string;

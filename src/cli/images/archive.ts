@@ -29,6 +29,10 @@ export interface PreparedImage {
   readonly architecture: string | undefined;
 }
 
+type Layer = Descriptor & { readonly mediaType: string };
+/** Layers that the registry has, by diff ID. An archive need not hold them. */
+export type KnownLayers = ReadonlyMap<string, Layer>;
+
 export class NoRoomError extends CliError {}
 
 const invalid = (why: string) => new CliError(`this is not an archive of one image, as docker save writes it: ${why}`);
@@ -101,28 +105,35 @@ async function readIndex(path: string): Promise<{ readonly config: unknown; read
   return { config: image['Config'], layers: image['Layers'] };
 }
 
-export async function prepareImage(archive: Readable, directory: string): Promise<PreparedImage> {
+export async function prepareImage(
+  archive: Readable,
+  directory: string,
+  known: KnownLayers = new Map(),
+): Promise<PreparedImage> {
   try {
-    return await convert(archive, directory);
+    return await convert(archive, directory, known);
   } catch (cause) {
     if (!isFull(cause)) throw cause;
     throw new NoRoomError(`${dirname(directory)} has no room for the image: free some, or set TMPDIR`, 1, { cause });
   }
 }
 
-async function convert(archive: Readable, directory: string): Promise<PreparedImage> {
+async function convert(archive: Readable, directory: string, known: KnownLayers): Promise<PreparedImage> {
   const fileOf = await unpack(archive, directory);
   const index = await readIndex(fileOf('manifest.json'));
   const config = { ...(await describe(fileOf(index.config))), mediaType: 'application/vnd.oci.image.config.v1+json' };
-  const paths = index.layers.map(fileOf);
+  const sources = index.layers.map(
+    (name) => known.get(`sha256:${posix.basename(String(name), '.tar')}`) ?? fileOf(name),
+  );
+  const paths = sources.filter((one) => typeof one === 'string');
   const layers = new Map<string, Awaited<ReturnType<typeof compressed>>>();
   for (const path of new Set(paths)) layers.set(path, await compressed(path));
-  const reference = ({ mediaType, digest, size }: typeof config) => ({ mediaType, digest, size });
+  const reference = ({ mediaType, digest, size }: Layer) => ({ mediaType, digest, size });
   const manifest = {
     schemaVersion: 2,
     mediaType: OCI_MANIFEST,
     config: reference(config),
-    layers: paths.flatMap((path) => layers.get(path) ?? []).map(reference),
+    layers: sources.flatMap((one) => (typeof one === 'string' ? (layers.get(one) ?? []) : one)).map(reference),
   };
   const architecture =
     config.size <= MAX_CONFIG_BYTES ? architectureIn(await readFile(config.path, 'utf8')) : undefined;

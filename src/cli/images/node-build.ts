@@ -1,9 +1,12 @@
 /** Has a node build an image, and pushes that to the cluster's registry. `skein up` and the Git runner both use it. */
 import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { stripVTControlCharacters } from 'node:util';
 import { beyondClassic, platformArgumentsIn } from '../../api/dockerfile/classic.js';
 import { parseDockerfile } from '../../api/dockerfile/parse.js';
+import { listOf, matching, number, record, text as isText } from '../../api/node-calls/shapes.js';
 import type { Repository } from '../../api/registry/names.js';
+import { REGISTRY_ROOT } from '../../api/registry/paths.js';
 import {
   BUILD_LABEL,
   BUILDS_PREFIX,
@@ -23,11 +26,18 @@ import type { HttpConnection } from '../../client/http-connection.js';
 import type { BuildPlan } from '../../compose/build/plan.js';
 import { POLL_MS, type ProjectClient } from '../../compose/deploy/project-client.js';
 import { CliError } from '../failure.js';
+import type { KnownLayers } from './archive.js';
 import { pushImage, type Pushed, type PushTarget } from './push.js';
 
 const START_MS = 120_000;
 /** The node sends something every 15 s. */
 const SILENCE_MS = 120_000;
+
+const isManifest = record({
+  config: record({ digest: matching(/^sha256:\w+$/) }),
+  layers: listOf(record({ mediaType: matching(/^application\/vnd\.oci\./), digest: isText, size: number })),
+});
+const isConfig = record({ rootfs: record({ diff_ids: listOf(isText) }) });
 
 export type Builder = NonNullable<GitSettings['build']>;
 
@@ -81,6 +91,22 @@ function refuseEarlierNode({ service, options, dockerfile }: BuildPlan, node: st
   if (need) throw new BuildFailed(`${service}: ${need} needs a newer release of skein on ${node}`);
 }
 
+/** The layers of the last build. They only save a transfer, so there are none if it cannot be read. */
+async function knownLayersOf(connection: HttpConnection, { path }: Repository): Promise<KnownLayers> {
+  const read = async (name: string) =>
+    JSON.parse(await text(await connection.stream({ path: `${REGISTRY_ROOT}${path}/${name}` }))) as unknown;
+  try {
+    const manifest = await read('manifests/latest');
+    if (!isManifest(manifest)) return new Map();
+    const config = await read(`blobs/${manifest.config.digest}`);
+    const ids = isConfig(config) ? config.rootfs.diff_ids : [];
+    const layers = ids.length === manifest.layers.length ? manifest.layers : [];
+    return new Map(layers.map((layer, index) => [ids[index] ?? '', layer]));
+  } catch {
+    return new Map();
+  }
+}
+
 export async function buildBeside(
   { connection, clock, log, confirm, check }: BuildDeps,
   { node, diskBytes, timeoutMs, pod }: Builder & { readonly pod: Pod },
@@ -89,8 +115,9 @@ export async function buildBeside(
 ): Promise<Pushed> {
   // Git has no file times. Web servers make ETags of them, and compilers look at them, so they must move on.
   const mtime = new Date(clock.nowMs());
+  const known = await knownLayersOf(connection, repository);
   async function* body() {
-    const request: BuildRequest = { ...plan.options, dockerfile: plan.dockerfile, diskBytes, timeoutMs };
+    const request: BuildRequest = { ...plan.options, diskBytes, timeoutMs, knownLayers: [...known.keys()] };
     yield Buffer.from(`${JSON.stringify(request)}\n`);
     yield* tarOf(plan.context.map((entry) => ({ mtime, ...entry })));
   }
@@ -115,7 +142,7 @@ export async function buildBeside(
     }
     await confirm?.();
     const target = { repository, tag: 'latest', ...(check && { check }) };
-    const pushed = pushImage(connection, { archive: Readable.from(lines.rest()) }, target, { env: {} });
+    const pushed = pushImage(connection, { archive: Readable.from(lines.rest()), known }, target, { env: {} });
     return await pushed.finally(expect(timeoutMs));
   } finally {
     answer.destroy();

@@ -13,7 +13,7 @@ import { REGISTRY_ROOT } from '../../api/registry/paths.js';
 import type { HttpConnection } from '../../client/http-connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText } from '../failure.js';
-import { NoRoomError, prepareImage, type PreparedImage } from './archive.js';
+import { NoRoomError, prepareImage, type KnownLayers, type PreparedImage } from './archive.js';
 
 export interface PushTarget {
   readonly repository: Repository;
@@ -23,7 +23,7 @@ export interface PushTarget {
 }
 
 /** An image of the user's Docker, or an archive. */
-export type PushSource = { readonly docker: string } | { readonly archive: Readable };
+export type PushSource = { readonly docker: string } | { readonly archive: Readable; readonly known?: KnownLayers };
 
 export interface Pushed {
   /** What a pod names to get exactly this image. */
@@ -109,7 +109,7 @@ export async function pushImage(
   try {
     const image = await ('docker' in source
       ? prepareFromDocker(source.docker, directory, env)
-      : prepareImage(source.archive, directory));
+      : prepareImage(source.archive, directory, source.known));
     target.check?.(image.architecture);
     return await send(connection, image, target);
   } finally {

@@ -1,6 +1,12 @@
 /** A service's `build` as the options and the context that a node gets. Pure. */
 import { posix } from 'node:path';
-import { CONTEXTS, DOCKERFILE, IMAGE_CONTEXT, type BuildOptions } from '../../api/skein/builds.js';
+import {
+  CONTEXTS,
+  DOCKERFILE,
+  IMAGE_CONTEXT,
+  MAX_DOCKERFILE_BYTES,
+  type BuildOptions,
+} from '../../api/skein/builds.js';
 import { errorText } from '../../base/log.js';
 import type { TarEntry } from '../../base/tar.js';
 import { decodeText } from '../../base/text.js';
@@ -15,7 +21,6 @@ import { ignoredBy, searchedBy } from './dockerignore.js';
 const IGNORE = '.dockerignore';
 const RESERVED = [IGNORE, DOCKERFILE, CONTEXTS];
 const MAX_IGNORE_BYTES = 16_384;
-const MAX_DOCKERFILE_BYTES = 256 * 1024;
 const MAX_SECRETS_BYTES = 256 * 1024;
 /** These would give the build more than its pod has. */
 const UNSUPPORTED = ['ssh', 'privileged', 'entitlements'];
@@ -122,7 +127,7 @@ export function planBuild(name: string, project: Project, source: BuildFiles): B
   const main = entriesIn('its context', directory, path + IGNORE);
   if (!inline && files.stat(path)?.kind !== 'file') throw refusal(`${source.shown(path)} is no file ${words.place}`);
   const content = Buffer.from(inline || files.read(path, MAX_DOCKERFILE_BYTES + 1));
-  if (content.length > MAX_DOCKERFILE_BYTES) throw refusal('its Dockerfile is larger than 256 KiB');
+  if (content.length > MAX_DOCKERFILE_BYTES) throw refusal('its Dockerfile is larger than 1 MiB');
   const dockerfile = content.toString();
   const others = pairsAt(build, 'additional_contexts').flatMap(({ name: other, value }, index): TarEntry[] => {
     if (value.startsWith(IMAGE_CONTEXT)) return [];
@@ -130,7 +135,7 @@ export function planBuild(name: string, project: Project, source: BuildFiles): B
     return entries.map((one) => ({ ...one, name: posix.join(CONTEXTS, String(index), one.name) }));
   });
   const context: TarEntry[] = [
-    { name: DOCKERFILE, content: Buffer.from(dockerfile) },
+    { name: DOCKERFILE, content },
     // The engine removes these from the context if this file lists them.
     { name: IGNORE, content: Buffer.from(`${IGNORE}\n${DOCKERFILE}\n`) },
     ...main,

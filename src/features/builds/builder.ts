@@ -22,6 +22,7 @@ import { NodeCallError, type NodeHandlers } from '../../client/node-calls/calls.
 import { memoryCgroupOf, wasOomKilled, type MemoryCgroup } from '../../node/runtime/oom.js';
 import { startBuildah } from './buildah/buildah.js';
 import { ClassicBuilder } from './classic.js';
+import { readDockerfile } from './context.js';
 import { cgroupFilesOf, memoryLimitOf } from './holder.js';
 import { WATCH_MS, type BuildDeps, type Builder, type Job } from './job.js';
 
@@ -56,10 +57,10 @@ class Build {
     private readonly deps: BuildDeps,
     private readonly settings: Settings,
     private readonly place: Place,
-    { request, context }: Pick<Job, 'request' | 'context'>,
+    input: Pick<Job, 'request' | 'dockerfile' | 'context'>,
   ) {
     const { signal } = this.stopped;
-    this.job = { ...place, request, context, platform: PLATFORM, signal, stop: this.stop, log: this.log };
+    this.job = { ...place, ...input, platform: PLATFORM, signal, stop: this.stop, log: this.log };
   }
 
   readonly stop = (reason: string): void => this.stopped.abort(new Error(reason));
@@ -161,7 +162,7 @@ async function requestIn(body: LeadingLines): Promise<BuildRequest> {
     .line()
     .then(JSON.parse)
     .catch(() => undefined);
-  if (isBuildRequest(request) && request.diskBytes > 0 && request.timeoutMs > 0) return request;
+  if (isBuildRequest(request) && request.diskBytes >= 1 && request.timeoutMs > 0) return request;
   throw new NodeCallError(400, 'the options of the build are malformed');
 }
 
@@ -171,12 +172,13 @@ export function buildHandlers(deps: BuildDeps, settings: Settings): NodeHandlers
     async 'builds.run'({ namespace, pod }, { data, signal }) {
       const body = new LeadingLines(data, MAX_BUILD_LINE_BYTES);
       const request = await requestIn(body);
+      const dockerfile = await readDockerfile(body);
       // A project's next service arrives while the cache of the last one is still being written.
       if (current?.build.hasEnded) await current.done;
       const place = await placeOf(deps, namespace, pod);
       signal.throwIfAborted();
       if (current) throw new NodeCallError(429, 'another build is running');
-      const build = new Build(deps, settings, place, { request, context: Readable.from(body.rest()) });
+      const build = new Build(deps, settings, place, { request, dockerfile, context: Readable.from(body.rest()) });
       signal.addEventListener('abort', () => build.abandon(), { once: true });
       current = { build, done: build.run().then(() => (current = undefined)) };
       await build.received.promise;

@@ -3,7 +3,6 @@
  * Buildah, it reads every image of the engine, fetches from the node's network, and has one cache for all projects.
  */
 import { Readable } from 'node:stream';
-import { buffer } from 'node:stream/consumers';
 import type Docker from 'dockerode';
 import { beyondClassic, platformArgumentsIn } from '../../api/dockerfile/classic.js';
 import { lineOf, nameOfFlag, parseDockerfile, rewritten, type Dockerfile } from '../../api/dockerfile/parse.js';
@@ -12,16 +11,17 @@ import { DockerfileError, platformArguments } from '../../api/dockerfile/variabl
 import { DOCKERFILE, MAX_BUILD_MS, optionBeyondClassic, type BuildRequest } from '../../api/skein/builds.js';
 import { bytesText } from '../../base/bytes-text.js';
 import { errorText } from '../../base/log.js';
-import { tarOf } from '../../base/tar.js';
 import { DockerEngine, jsonLines } from '../../node/runtime/docker/engine.js';
 import { BaseImages } from './base-images.js';
+import { withDockerfile } from './context.js';
 import { watchDisk } from './disk-limit.js';
 import { WATCH_MS, type BuildDeps, type Builder, type Job } from './job.js';
 
 /** The least that the kernel accepts. */
 const CPU_SHARES = 2;
 const KILLED = 137;
-const TAR_END_BYTES = 1024;
+
+type ClassicRequest = BuildRequest & { readonly dockerfile: string };
 
 interface Progress {
   readonly stream?: string;
@@ -52,7 +52,7 @@ function engineOptions(request: BuildRequest, { Id, HostConfig }: Docker.Contain
 }
 
 /** The request with the platform arguments given and declared, and without `--link`. Pure. */
-export function forClassic(request: BuildRequest, file: Dockerfile, platform: string): BuildRequest {
+export function forClassic(request: BuildRequest, file: Dockerfile, platform: string): ClassicRequest {
   const values = platformArguments(platform, request.platform || platform);
   const names = platformArgumentsIn(file);
   const dockerfile = rewritten(file, (one) => {
@@ -63,20 +63,6 @@ export function forClassic(request: BuildRequest, file: Dockerfile, platform: st
   });
   const args = [...names.map((name) => ({ name, value: values.get(name) ?? '' })), ...request.args];
   return { ...request, dockerfile, args };
-}
-
-/** The context starts with the Dockerfile as it was written, so that entry is replaced without parsing the archive. */
-async function* withDockerfile(written: string, wanted: string, context: Readable): AsyncGenerator<Buffer> {
-  const entryOf = async (text: string) => {
-    const archive = await buffer(tarOf([{ name: DOCKERFILE, content: Buffer.from(text) }]));
-    return archive.subarray(0, -TAR_END_BYTES);
-  };
-  let skipped = (await entryOf(written)).length;
-  yield await entryOf(wanted);
-  for await (const chunk of context.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
-    if (chunk.length > skipped) yield chunk.subarray(skipped);
-    skipped = Math.max(0, skipped - chunk.length);
-  }
 }
 
 export class ClassicBuilder implements Builder {
@@ -115,10 +101,9 @@ export class ClassicBuilder implements Builder {
   /** The engine cancels a build when its connection closes. */
   close = (): Promise<void> => Promise.resolve();
 
-  private async prepared(): Promise<BuildRequest> {
+  private async prepared(): Promise<ClassicRequest> {
     const { request, platform, log } = this.job;
-    if (request.dockerfile === undefined) return request;
-    const file = parseDockerfile(request.dockerfile);
+    const file = parseDockerfile(this.job.dockerfile);
     const refused = optionBeyondClassic(request) ?? beyondClassic(file);
     if (refused) throw new Error(`${refused} needs Buildah, and ${this.settings.lack}`);
     log(`Using Docker's classic builder, because ${this.settings.lack}\n`);
@@ -142,14 +127,12 @@ export class ClassicBuilder implements Builder {
     }
   }
 
-  private async steps(request: BuildRequest): Promise<string> {
+  private async steps(request: ClassicRequest): Promise<string> {
     const { signal, log } = this.job;
     const holder = await this.engine.call((docker) => docker.getContainer(this.job.holder.id).inspect());
-    const [written = '', wanted = ''] = [this.job.request.dockerfile, request.dockerfile];
-    const context =
-      written === wanted ? this.job.context : Readable.from(withDockerfile(written, wanted, this.job.context));
-    context.on('error', () => undefined);
-    signal.addEventListener('abort', () => context === this.job.context || context.destroy());
+    const rest = this.job.context.iterator({ destroyOnReturn: false });
+    const context = Readable.from(withDockerfile(request.dockerfile, rest)).on('error', () => undefined);
+    signal.addEventListener('abort', () => context.destroy());
     const output = await this.engine.call(
       (docker, cancellable) => docker.buildImage(context, { ...engineOptions(request, holder), ...cancellable }),
       { signal, extraTimeMs: MAX_BUILD_MS },

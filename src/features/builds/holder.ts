@@ -20,7 +20,8 @@ export async function cgroupFilesOf({ id, pid }: Container): Promise<string[]> {
   const lines = text.split('\n').map((line) => line.split(':'));
   const hasVersion1 = lines.some(([, controllers = '']) => controllers.split(',').includes('cpu'));
   return lines.flatMap(([, controllers = '', ...path]) => {
-    if (!path.join(':').includes(id)) return [];
+    // A process that cgroup v1 has frozen cannot be killed.
+    if (!path.join(':').includes(id) || controllers === 'freezer') return [];
     const hierarchy = controllers.replace('name=', '') || (hasVersion1 ? 'unified' : '');
     return join(CGROUPS, hierarchy, path.join(':'), 'cgroup.procs');
   });

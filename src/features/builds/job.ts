@@ -15,7 +15,7 @@ export const WATCH_MS = 250;
 export interface BuildDeps {
   readonly clock: Clock;
   readonly log: Logger;
-  readonly client: Pick<Client, 'get' | 'delete'>;
+  readonly client: Pick<Client, 'get' | 'list' | 'delete'>;
   readonly runtime: Pick<Runtime, 'list' | 'saveImage' | 'imageDirectory'>;
   readonly images: Pick<ImageManager, 'adopt' | 'ensure'>;
   readonly kubelet: Pick<Kubelet, 'findByUid'>;
@@ -23,6 +23,8 @@ export interface BuildDeps {
 
 export interface Job {
   readonly request: BuildRequest;
+  readonly dockerfile: string;
+  /** The archive, without the Dockerfile. */
   readonly context: Readable;
   /** The pod whose network, memory and pull secrets the build gets, and its running container. */
   readonly pod: Stored<Pod>;

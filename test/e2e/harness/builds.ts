@@ -1,4 +1,4 @@
-/** Builds on the first host of a lab, asked for by a client that has no Docker. */
+/** Builds on a host of a lab, asked for by a client that has no Docker. */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { chmod, mkdir, rm, symlink, writeFile } from 'node:fs/promises';
@@ -9,6 +9,7 @@ import type { Json } from './api.js';
 import { useCluster } from './cluster.js';
 import { run } from './command.js';
 import { findProgram } from './find-program.js';
+import { until } from './git.js';
 import { commandLine, MAIN } from './program.js';
 
 export const BASE = 'busybox:1.36';
@@ -25,12 +26,14 @@ function buildahProgram(): string {
 /** A directory for the front of the agents' PATH, whose `buildah` can be changed while they run. */
 export function useBuildah(name: string) {
   const directory = join(tmpdir(), `skein-buildah-${name}-${process.pid}`);
-  async function install(which: 'current' | 'too old'): Promise<void> {
+  async function install(which: 'current' | 'too old' | 'broken'): Promise<void> {
     const path = join(directory, 'buildah');
     await mkdir(directory, { recursive: true });
     await rm(path, { force: true });
     if (which === 'current') return symlink(buildahProgram(), path);
-    await writeFile(path, '#!/bin/sh\necho "buildah version 1.28.2 (image-spec 1.1.0-rc2)"\n', { mode: 0o755 });
+    const version = which === 'broken' ? '1.43.0' : '1.28.2';
+    const script = `[ "$1" = --version ] && exec echo 'buildah version ${version}'; echo 'Error: no overlay' >&2; exit 1`;
+    await writeFile(path, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
   }
   after(() => rm(directory, { recursive: true, force: true }));
   return { install, env: { PATH: `${directory}:${process.env['PATH']}` } };
@@ -48,11 +51,18 @@ export interface BuildCase {
   readonly env?: Readonly<Record<string, string>>;
 }
 
-export function useBuilds(runtime?: string) {
+export function useBuilds({ onWorker = false } = {}) {
   const buildah = useBuildah('builds');
-  const cluster = useCluster(1, { ...(runtime && { runtime }), env: buildah.env, problems: [] });
+  const cluster = useCluster(onWorker ? 2 : 1, { agents: !onWorker, env: buildah.env, problems: [] });
+  before(async () => {
+    if (!onWorker) return;
+    await cluster.agent(1).start();
+    await cluster.ready(1, BUILD_PATIENCE_MS);
+    await cluster.agent(2).start('--join', await cluster.agent(1).createToken('--worker'));
+    await until('the worker is ready', async () => cluster.nodeIsReady(await cluster.api(1), node()));
+  });
   const work = join(tmpdir(), `skein-builds-${process.pid}`);
-  const node = () => cluster.agent(1).name;
+  const node = () => cluster.agent(onWorker ? 2 : 1).name;
   beforeEach(() => buildah.install('current'));
   after(() => rm(work, { recursive: true, force: true }));
 

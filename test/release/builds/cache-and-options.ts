@@ -9,6 +9,10 @@ export const CHANGES: Readonly<Record<string, (value: string) => readonly [strin
   'a copied file of the same size': (value) => [`${FROM}COPY a /out\n`, { files: { a: value } }],
   'a file in a bind mount': (value) => [`${FROM}RUN --mount=source=a,target=/a cp /a /out\n`, { files: { a: value } }],
   'a file in the mounted context': (value) => [`${FROM}RUN --mount=target=/c cp /c/a /out\n`, { files: { a: value } }],
+  'a file that a variable names': (value) => [
+    `${FROM}ARG F=a\nRUN --mount=source=$F,target=/a cp /a /out\n`,
+    { files: { a: value } },
+  ],
   'a mounted stage': (value) => [
     `FROM scratch AS s\nCOPY a /\n${FROM}RUN --mount=from=s,target=/s cp /s/a /out\n`,
     { files: { a: value } },
@@ -43,7 +47,7 @@ export function cacheAndOptions({ cluster, builds, fails, image }: BuildLab): vo
     const [dockerfile, one] = [`${FROM}COPY a /\nRUN ${RANDOM}\n`, { files: { a: 'A' }, build: { labels: ['l=1'] } }];
     await builds(dockerfile, one);
     const first = await image();
-    assert.match(await builds(dockerfile, one), /sent 0 of/);
+    assert.match(await builds(dockerfile, one), /sent 0 of 1 blobs/);
     assert.deepEqual(await image(), first);
     assert.notEqual((await layers(dockerfile, { ...one, flags: ['--no-cache'] })).at(-1), first.rootfs.diff_ids.at(-1));
   });
@@ -83,7 +87,6 @@ export function cacheAndOptions({ cluster, builds, fails, image }: BuildLab): vo
       additional_contexts: { more: 'more', base: `docker-image://${BASE}` },
       extra_hosts: ['db=192.0.2.1'],
       args: { TLS_KEY: 'a\nb', TEXT: "c\n'd", HASH: '#1 ', EMPTY: '' },
-      network: 'none',
     };
     await builds(
       `FROM base\nARG TLS_KEY TEXT HASH EMPTY=no\nCOPY --from=more . /more\nCOPY . /all\n` +
@@ -92,10 +95,10 @@ export function cacheAndOptions({ cluster, builds, fails, image }: BuildLab): vo
           'ls -A /all': 'Dockerfile',
           'grep -c "192.0.2.1.db" /etc/hosts': '1',
           'echo $TLS_KEY $TEXT "$HASH.$EMPTY" | tr \\\' =': 'a b c =d #1 .',
-          'ip -o link | grep -c eth0': '0',
         }),
       { build, files: { '../more/m': '', '../more/n': '', '../more/.dockerignore': 'n' } },
     );
+    await builds(FROM + prints({ 'ip -o link | grep -c eth0': '0' }), { build: { network: 'none' } });
   });
 
   it('builds for another CPU where no step has to run on it', async () => {

@@ -15,6 +15,11 @@ export function classicBuilder({ cluster, buildah, builds, fails }: BuildLab): v
     assert.match(output, /Using Docker's classic builder, because h1 cannot use Buildah: its version is 1.28/);
   });
 
+  it('takes over where no sandbox starts on the machine', async () => {
+    await buildah.install('broken');
+    assert.match(await builds(`${FROM}RUN true`), /classic builder, .*its sandbox does not start: no overlay/);
+  });
+
   it('refuses what it would build wrongly, and says what to install', async () => {
     const advice = (what: string) => new RegExp(`${what} needs Buildah, .*install Buildah 1.39 or later`);
     await fails(`${FROM}RUN cat >/app.conf <<END\nport = 8080\nEND\n`, advice('line 2: a here-document'));

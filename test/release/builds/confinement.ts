@@ -6,6 +6,10 @@ import { once } from 'node:events';
 import { mkdir, readdir, readFile } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { BUILDS_PREFIX, DOCKERFILE } from '../../../src/api/skein/builds.js';
+import { tarOf } from '../../../src/base/tar.js';
+import { holderOf } from '../../../src/cli/images/node-build.js';
 import type { BuildLab } from '../../e2e/harness/builds.js';
 import { until } from '../../e2e/harness/git.js';
 import { commandLine, MAIN } from '../../e2e/harness/program.js';
@@ -104,6 +108,21 @@ export function confinement({ cluster, attempt, builds, fails, node, project, sk
     await cluster.kubectlMust(1, ['create', '-n', 'closed', '-f', '-'], { input: JSON.stringify(policy) });
     await builds(`${FROM}${prints({ [reaches]: 'blocked' })}`, { project: 'closed' });
     server.close();
+  });
+
+  it('does not fall back on the classic builder for a request that spoils the sandbox', async () => {
+    const pod = holderOf('shop', { node: node(), memoryBytes: 2 ** 28, diskBytes: 1, timeoutMs: 60_000 });
+    await cluster.kubectlMust(1, ['create', '-f', '-'], { input: JSON.stringify(pod) });
+    const name = `pod/${pod.metadata.name}`;
+    await cluster.kubectlMust(1, ['wait', '-n', 'shop', '--for=condition=Ready', '--timeout=120s', name]);
+    const options = { args: [], labels: [], noCache: false, pull: false, isOffline: false };
+    const request = `${JSON.stringify({ ...options, diskBytes: 1, timeoutMs: 60_000 })}\n`;
+    const input = request + (await text(tarOf([{ name: DOCKERFILE, content: Buffer.from(FROM) }])));
+    const path = `${BUILDS_PREFIX}${node()}?namespace=shop&pod=${pod.metadata.name}`;
+    const answer = await cluster.kubectlMust(1, ['create', '--raw', path, '-f', '-'], { input });
+    assert.match(answer, /"error":"it took more than/);
+    assert.doesNotMatch(answer, /classic/);
+    await cluster.kubectlMust(1, ['delete', '-n', 'shop', name]);
   });
 
   it('builds only for a user whom an administrator has allowed it', async () => {

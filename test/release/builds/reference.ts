@@ -5,15 +5,12 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { tarOf } from '../../../src/base/tar.js';
 import { BASE, type BuildCase, type BuildLab } from '../../e2e/harness/builds.js';
-import { must } from '../../e2e/harness/command.js';
 
 export const ARCH = process.arch === 'x64' ? 'amd64' : process.arch;
 export const FROM = `FROM ${BASE}\n`;
@@ -124,6 +121,10 @@ export const CASES: Readonly<Record<string, readonly [string, BuildCase?]>> = {
     `${FROM}VOLUME /data\nRUN mkdir -p /data /old/sub && echo kept >/data/f && touch /old/sub/f\nRUN rm -r /old /www && mkdir /old\n` +
       prints({ 'cat /data/f; ls /old /www 2>&- | grep -v :': 'kept' }),
   ],
+  'a here-document under SHELL, and the mode of a copied file': [
+    `FROM ${BASE} AS s\nSHELL ["/bin/env", "BY=shell", "sh", "-c"]\nRUN <<-END\n\techo $BY >/by\n\tchmod 4711 /by\nEND\n` +
+      `${FROM}COPY --from=s /by /\n${prints({ 'echo $(cat /by) $(stat -c %a /by)': 'shell 4711' })}`,
+  ],
   ONBUILD: [
     `FROM ${BASE} AS parent\nONBUILD COPY --chmod=600 a /a\nONBUILD RUN echo ran >>/a\nFROM parent\n${prints({ 'cat /a': 'Aran' })}`,
   ],
@@ -143,6 +144,7 @@ const REFUSED: Readonly<Record<string, readonly [string, RegExp, BuildCase?]>> =
     `${FROM}RUN --mount=type=secret,id=s,env=S ["true"]`,
     /env= is supported only/,
   ],
+  'a pattern that matches nothing': [`${FROM}COPY absent* /`, /absent\*.*no such file/],
   'an SSH agent': [`${FROM}RUN --mount=type=ssh true`, /ssh is not supported/, { build: { ssh: ['default'] } }],
   'a stage that comes later': [
     `${FROM}COPY --from=late /a /\nFROM scratch AS late\nCOPY --from=0 /a /`,
@@ -150,7 +152,7 @@ const REFUSED: Readonly<Record<string, readonly [string, RegExp, BuildCase?]>> =
   ],
 };
 
-export function dockerfileReference({ cluster, attempt, builds, fails, image, work }: BuildLab): void {
+export function dockerfileReference({ cluster, attempt, builds, fails, image }: BuildLab): void {
   for (const [name, [dockerfile, one]] of Object.entries(CASES))
     it(`builds ${name}`, () => builds(dockerfile, { ...one, files: { ...TREE, ...one?.files } }));
   for (const [name, [dockerfile, message, one]] of Object.entries(REFUSED))
@@ -166,7 +168,7 @@ export function dockerfileReference({ cluster, attempt, builds, fails, image, wo
 
   it('records the instructions that configure a container', async () => {
     await builds(
-      `${FROM}MAINTAINER Ada\nLABEL a=1 "b.c"="two words"\nEXPOSE 80 53/udp\nENV A=1 B="x y"\nENV C z z\nVOLUME ["/v"]\nUSER 7\nWORKDIR /w\n` +
+      `${FROM}MAINTAINER Ada\nLABEL a=1 "b.c"="two words"\nEXPOSE 80 53-54/udp\nENV A=1 B="x y"\nENV C z z\nVOLUME ["/v"]\nUSER 7\nWORKDIR /w\n` +
         'STOPSIGNAL SIGQUIT\nONBUILD RUN true\nSHELL ["/bin/ash", "-c"]\nENTRYPOINT ["echo"]\nCMD hello\n' +
         'HEALTHCHECK --interval=1s --timeout=2s --start-period=3s --start-interval=4s --retries=5 CMD ["true"]\n',
       { build: { labels: { given: 'yes' } } },
@@ -179,7 +181,7 @@ export function dockerfileReference({ cluster, attempt, builds, fails, image, wo
         'Ada',
         ARCH,
         { a: '1', 'b.c': 'two words', given: 'yes' },
-        { '80/tcp': {}, '53/udp': {} },
+        { '80/tcp': {}, '53/udp': {}, '54/udp': {} },
         ['A=1', 'B=x y', 'C=z z'],
         { '/v': {} },
         '7',
@@ -193,24 +195,12 @@ export function dockerfileReference({ cluster, attempt, builds, fails, image, wo
   });
 
   describe('ADD', () => {
-    const served = join(work, 'served');
-    const server = createServer(({ url = '' }, response) => {
-      readFile(join(served, url.replace(/\?.*/, ''))).then(
-        (content) => response.end(content),
-        () => response.writeHead(404).end(),
-      );
-    });
+    let archive: Buffer;
+    const server = createServer((_request, response) => response.end(archive));
     const url = (path: string) =>
       `http://${cluster.lab.address(1).replace(/\d+$/, '254')}:${(server.address() as AddressInfo).port}/${path}`;
-    let archive: Buffer;
     before(async () => {
       archive = gzipSync(await buffer(tarOf([{ name: 'inside', content: Buffer.from('I') }])));
-      await mkdir(join(served, 'r'), { recursive: true });
-      const git =
-        'git init -q -b main . && echo G >g && git add g && git -c user.name=a -c user.email=a@a commit -qm a';
-      const script = `cd "$0/r" && ${git} && git clone -q --bare . ../r.git && git -C ../r.git update-server-info`;
-      await must('sh', ['-c', script, served]);
-      await writeFile(join(served, 'a.tgz'), archive);
       await once(server.listen(0, cluster.lab.address(1).replace(/\d+$/, '254')), 'listening');
     });
     after(() => server.close());
@@ -225,10 +215,8 @@ export function dockerfileReference({ cluster, attempt, builds, fails, image, wo
       await fails(`${FROM}ADD --checksum=sha256:${'0'.repeat(64)} ${url('a.tgz')} /`, /digest|checksum/);
     });
 
-    it('takes a Git repository', () =>
-      builds(`${FROM}ADD ${url('r.git')}#main /r\n${prints({ 'echo $(ls -A /r) $(cat /r/g)': 'g G' })}`));
-
-    it('refuses --keep-git-dir and --unpack by name', async () => {
+    it('refuses a Git repository, --keep-git-dir and --unpack by name', async () => {
+      await fails(`${FROM}ADD ${url('r.git')}#main /r`, /line 2: ADD of a Git repository is not supported/);
       await fails(`${FROM}ADD --keep-git-dir=true ${url('r.git')} /r`, /line 2: ADD --keep-git-dir is not supported/);
       await fails(`${FROM}ADD --unpack=true ${url('a.tgz')} /r`, /line 2: ADD --unpack is not supported/);
     });

@@ -79,6 +79,19 @@ describe('a Dockerfile', () => {
     assert.throws(() => stagesOf(file, 'absent', new Map(), PLATFORMS), /no stage absent/);
   });
 
+  it('is refused before it can hold up an agent', () => {
+    const cases = {
+      patterns: `${'ARG B=${A#*a}\n'.repeat(51)}FROM a`,
+      instructions: `FROM a\n${'RUN a\n'.repeat(2000)}`,
+      flags: `FROM a\nRUN ${'--mount=from=b '.repeat(2001)} c`,
+      pattern: `ARG A=a\nFROM \${A#${'*a'.repeat(40)}}`,
+    };
+    for (const [what, text] of Object.entries(cases))
+      assert.throws(() => stagesOf(parseDockerfile(text), '', new Map(), PLATFORMS), {
+        message: new RegExp(`${what}$`),
+      });
+  });
+
   it('cannot fill the memory with variables that double', () => {
     const file = parseDockerfile(`ARG A=a\n${'ARG A=$A$A\n'.repeat(60)}FROM $A`);
     assert.throws(() => stagesOf(file, '', new Map(), PLATFORMS), /longer than/);

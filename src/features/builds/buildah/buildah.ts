@@ -11,10 +11,12 @@ import type { BuildDeps, Builder, Job } from '../job.js';
 import { Cache } from './caches.js';
 import { forBuildah } from './dockerfile.js';
 import { inputFiles, systemFiles } from './inputs.js';
+import { withoutLayers } from './known-layers.js';
 import { findPrograms, type Programs } from './programs.js';
 import { Sandbox } from './sandbox.js';
 
 const MAX_MESSAGE_CHARACTERS = 240;
+const TRIAL = { diskBytes: 64 * 2 ** 20, timeoutMs: 120_000 };
 
 /** Buildah's last error, which starts with the whole step and ends with the cause. */
 export function failureIn(log: string): string {
@@ -52,18 +54,14 @@ class BuildahBuilder implements Builder {
     );
     this.sandbox = sandbox;
     signal.addEventListener('abort', () => sandbox.stop());
-    await this.converse(sandbox, async () => {
-      await sandbox.expect('started');
-      await sandbox.send(tarOf(systemFiles(resolvConf)));
-      await sandbox.expect('ready');
-    });
+    await this.converse(sandbox, () => handshake(sandbox, resolvConf));
     this.isReady = true;
   }
 
   async build(): Promise<Readable> {
     const [{ sandbox }, { request, context, platform }] = [this, this.job];
     if (!sandbox) throw new Error('the builder has not started');
-    const prepared = forBuildah(request.dockerfile ?? '', request, platform, this.programs.version);
+    const prepared = forBuildah(this.job.dockerfile, request, platform, this.programs.version);
     await this.converse(sandbox, () => sandbox.send(context.iterator({ destroyOnReturn: false })));
     const bases = await BaseImages.of(this.deps, this.job);
     const imageIds: string[] = [];
@@ -86,12 +84,11 @@ class BuildahBuilder implements Builder {
       await sandbox.send(tarOf(inputs));
       await sandbox.expect('built');
     });
-    return Readable.from(sandbox.rest());
+    return Readable.from(withoutLayers(sandbox.rest(), request.knownLayers ?? []));
   }
 
   async close(): Promise<void> {
-    this.sandbox?.stop();
-    await this.sandbox?.ended;
+    await this.sandbox?.end(this.deps.clock);
     await this.cache.close(this.isReady && !this.isFull);
   }
 
@@ -100,22 +97,53 @@ class BuildahBuilder implements Builder {
     try {
       return await talk();
     } catch (cause) {
-      sandbox.stop();
-      await sandbox.ended;
+      await sandbox.end(this.deps.clock);
       this.isFull = /no space left on device/i.test(sandbox.tail);
       const text = this.isFull ? tookTooMuch(this.job.request.diskBytes) : failureIn(sandbox.tail);
-      throw new Error(text || errorText(cause), { cause });
+      throw text ? new Error(text) : cause;
     }
   }
 }
 
-/** Resolves with the reason if this node cannot use Buildah. */
+async function handshake(sandbox: Sandbox, resolvConf: string): Promise<void> {
+  await sandbox.expect('started');
+  await sandbox.send(tarOf(systemFiles(resolvConf)));
+  await sandbox.expect('ready');
+}
+
+/** Why no sandbox starts on this machine, such as for lack of loop devices. Nothing of a caller's has a part in it. */
+async function machineFault({ clock }: BuildDeps, programs: Programs, directory: string): Promise<string | undefined> {
+  const cache = new Cache(directory, 'trial', TRIAL.diskBytes);
+  let sandbox: Sandbox | undefined;
+  const cancel = clock.timer(TRIAL.timeoutMs, () => sandbox?.stop());
+  try {
+    await cache.open(launchedCommand, clock.nowMs());
+    const place = { pid: process.pid, cgroupFiles: [], root: cache.mountPoint, disk: cache.file };
+    sandbox = new Sandbox({ programs, ...place, diskBytes: TRIAL.diskBytes }, () => undefined);
+    await handshake(sandbox, '');
+    return undefined;
+  } catch (error) {
+    await sandbox?.end(clock);
+    return failureIn(sandbox?.tail ?? '') || errorText(error);
+  } finally {
+    cancel();
+    await sandbox?.end(clock);
+    await cache.close(false);
+  }
+}
+
+/**
+ * Resolves with the reason if this node cannot use Buildah. A failure that the caller may have caused is thrown
+ * instead, or anyone could choose the classic builder, which confines less.
+ */
 export async function startBuildah(deps: BuildDeps, job: Job, directory: string): Promise<Builder | string> {
-  if (job.request.dockerfile === undefined) return 'the caller is of an earlier release; repeat skein git add';
   const programs = await findPrograms(launchedCommand);
   if (typeof programs === 'string') return programs;
-  const { metadata } = await deps.client.get(NAMESPACES, '', job.pod.metadata.namespace);
-  const cache = new Cache(directory, metadata.uid, job.request.diskBytes);
+  // A worker may not get a namespace, but has them all in its mirror.
+  const fieldSelector = `metadata.name=${job.pod.metadata.namespace}`;
+  const { items } = await deps.client.list(NAMESPACES, { fieldSelector, resourceVersion: '0' });
+  if (!items[0]) throw new Error('its namespace is gone');
+  const cache = new Cache(directory, items[0].metadata.uid, job.request.diskBytes);
   for (let isKept = false; ; isKept = false) {
     const builder = new BuildahBuilder(deps, job, programs, cache);
     try {
@@ -127,7 +155,10 @@ export async function startBuildah(deps: BuildDeps, job: Job, directory: string)
       await builder.close();
       job.signal.throwIfAborted();
       // The cache may have been the cause, and is gone now.
-      if (!isKept) return `its sandbox does not start: ${errorText(error)}`;
+      if (isKept) continue;
+      const fault = await machineFault(deps, programs, directory);
+      if (fault === undefined) throw error;
+      return `its sandbox does not start: ${fault}`;
     }
   }
 }

@@ -4,12 +4,13 @@ import { parentOf, sourcesOf, stageNamed, stagesOf, type Stage, type Stages } fr
 import { DockerfileError, expanded, platformArguments } from '../../../api/dockerfile/variables.js';
 import { IMAGE_CONTEXT, type BuildOptions } from '../../../api/skein/builds.js';
 import { parseReference } from '../../../node/images/reference.js';
-import { refusal, stepsFor, type Names } from './steps.js';
+import { COPIED, refusal, stepsFor, withShell, type Names } from './steps.js';
 
 const MAX_IMAGES = 100;
 /** The step of `ONBUILD` belongs to another file. */
-const AS_WRITTEN: Names = { source: (name) => name, keyOf: () => undefined };
-const MAX_INHERITED = 200;
+const AS_WRITTEN: Names = { source: (name) => name, keyOf: () => undefined, copyOf: () => undefined };
+const COPY_PREFIX = 'skein-files-';
+const MAX_CHARACTERS = 4 * 2 ** 20;
 /** Before this release, a stage does not see the arguments of the stage that it starts from. */
 const INHERITS_SINCE = '1.43';
 
@@ -48,11 +49,96 @@ function checkOrder({ all, needed }: Stages): void {
   }
 }
 
-/** The `ARG`s of the stages that this one starts from. */
-function inheritedBy(all: readonly Stage[], stage: Stage): Instruction[] {
+/** The steps with this keyword in the stages that this one starts from. */
+function inheritedBy(all: readonly Stage[], stage: Stage, keyword: string): Instruction[] {
   const parent = parentOf(all, stage);
-  const isArgument = ({ keyword, isDeferred }: Instruction) => keyword === 'ARG' && !isDeferred;
-  return parent ? [...inheritedBy(all, parent), ...parent.steps.filter(isArgument)] : [];
+  const own = parent?.steps.filter((one) => one.keyword === keyword && !one.isDeferred) ?? [];
+  return parent ? [...inheritedBy(all, parent, keyword), ...own] : [];
+}
+
+/** Gives stages, images and contexts their names for Buildah, and notes those that are used. */
+class Sources implements Names {
+  readonly images = new Map<string, string>();
+  /** The names of the stages that copy a path of the context. */
+  readonly copies = new Map<string, string>();
+  private readonly keys = new Map<string, string>();
+  private readonly contexts: ReadonlyMap<string, string>;
+
+  constructor(
+    private readonly stages: Stages,
+    private readonly escape: string,
+    private readonly platforms: { readonly own: string; readonly wanted: string },
+    contexts: BuildOptions['contexts'] = [],
+  ) {
+    this.contexts = new Map(contexts.map(({ name, value }) => [name, value]));
+    for (const { value } of contexts) if (value) this.imageName(value.slice(IMAGE_CONTEXT.length), platforms.own);
+  }
+
+  get mounted(): Prepared['mounted'] {
+    const names = [...this.copies.values(), ...this.stages.all.map((stage) => this.nameOf(stage))];
+    return names.flatMap((name) => {
+      const key = this.keys.get(name);
+      return key ? { name, key } : [];
+    });
+  }
+
+  from(stage: Stage): string {
+    const { all, needed } = this.stages;
+    if (!needed.has(stage)) return `FROM scratch AS ${this.nameOf(stage)}`;
+    const parent = parentOf(all, stage);
+    // A stage without a platform would get that of the one before.
+    const platform = stage.platform || (parent || all.every((one) => !one.platform) ? '' : this.platforms.wanted);
+    const base = parent?.name ?? this.imageName(stage.base, stage.platform);
+    return `FROM ${platform && `--platform=${platform} `}${base} AS ${this.nameOf(stage)}`;
+  }
+
+  readonly source = (written: string): string => {
+    const { name, stage } = this.find(written);
+    return stage ?? this.imageName(name, '');
+  };
+
+  readonly keyOf = (written: string): string | undefined => {
+    const { name, stage } = this.find(written);
+    if (!stage) return this.contexts.get(name) === '' ? undefined : IMAGES_KEY;
+    return this.keys.set(stage, this.keys.get(stage) ?? `SKEIN_STAGE_${this.keys.size}`).get(stage);
+  };
+
+  readonly copyOf = (path: string): string | undefined =>
+    this.copies.set(path, this.copies.get(path) ?? `${COPY_PREFIX}${this.copies.size}`).get(path);
+
+  private find(written: string) {
+    const name = expanded(written, this.stages.globals, this.escape);
+    const stage = stageNamed(this.stages.all, name);
+    return { name, stage: stage ? this.nameOf(stage) : name.startsWith(COPY_PREFIX) ? name : undefined };
+  }
+
+  private nameOf(stage: Stage): string {
+    return stage.name || `skein-stage-${this.stages.all.indexOf(stage)}`;
+  }
+
+  private imageName(name: string, platform: string): string {
+    if (name === 'scratch' || this.contexts.has(name)) return name;
+    const [stored, { own, wanted }] = [storedName(name), this.platforms];
+    // The node keeps images of its own platform only. Buildah pulls the others, and has no credentials.
+    if (architectureOf(platform || wanted) !== architectureOf(own))
+      return name.includes('/') ? name : `library/${name}`;
+    if (this.images.set(name, stored).size > MAX_IMAGES)
+      throw new DockerfileError(`it uses more than ${MAX_IMAGES} images`);
+    return stored;
+  }
+}
+
+function* linesOf(stages: Stages, sources: Sources, inherits: boolean): Generator<string> {
+  for (const stage of stages.all) {
+    yield sources.from(stage);
+    if (!stages.needed.has(stage)) continue;
+    if (!inherits) yield* inheritedBy(stages.all, stage, 'ARG').map(textOf);
+    let shell = inheritedBy(stages.all, stage, 'SHELL').at(-1);
+    for (const step of stage.steps) {
+      if (step.keyword === 'SHELL' && !step.isDeferred) shell = step;
+      yield* stepsFor(withShell(step, shell), step.isDeferred ? AS_WRITTEN : sources).map(textOf);
+    }
+  }
 }
 
 /** Throws {@link DockerfileError}. `own` is the node's platform, and `version` that of its Buildah. */
@@ -62,54 +148,18 @@ export function forBuildah(text: string, options: BuildOptions, own: string, ver
   const given = new Map(options.args.map(({ name, value }) => [name, value]));
   const stages = stagesOf(file, options.target ?? '', given, platformArguments(own, wanted));
   checkOrder(stages);
-  const contexts = new Map(options.contexts?.map(({ name, value }) => [name, value]));
-  const images = new Map<string, string>();
-  const imageName = (name: string, platform: string) => {
-    if (name === 'scratch' || contexts.has(name)) return name;
-    const stored = storedName(name);
-    // The node keeps images of its own platform only. Buildah pulls the others, and has no credentials.
-    if (architectureOf(platform || wanted) !== architectureOf(own))
-      return name.includes('/') ? name : `library/${name}`;
-    if (images.set(name, stored).size > MAX_IMAGES) throw new DockerfileError(`it uses more than ${MAX_IMAGES} images`);
-    return stored;
-  };
-  for (const value of contexts.values()) if (value) imageName(value.slice(IMAGE_CONTEXT.length), own);
-
-  const nameOf = (stage: Stage) => stage.name || `skein-stage-${stages.all.indexOf(stage)}`;
-  const keys = new Map<Stage, string>();
-  function from(stage: Stage): string {
-    const as = ` AS ${nameOf(stage)}`;
-    if (!stages.needed.has(stage)) return `FROM scratch${as}`;
-    const parent = parentOf(stages.all, stage);
-    const platform = stage.platform ? `--platform=${stage.platform} ` : '';
-    return `FROM ${platform}${parent?.name ?? imageName(stage.base, stage.platform)}${as}`;
-  }
-  function source(written: string): string {
-    const name = expanded(written, stages.globals, file.escape);
-    const stage = stageNamed(stages.all, name);
-    return stage ? nameOf(stage) : imageName(name, '');
-  }
-  function keyOf(written: string): string | undefined {
-    const name = expanded(written, stages.globals, file.escape);
-    const stage = stageNamed(stages.all, name);
-    if (!stage) return contexts.get(name) === '' ? undefined : IMAGES_KEY;
-    return keys.set(stage, `SKEIN_STAGE_${stages.all.indexOf(stage)}`).get(stage);
-  }
+  const sources = new Sources(stages, file.escape, { own, wanted }, options.contexts);
   const inherits = version.localeCompare(INHERITS_SINCE, 'en', { numeric: true }) >= 0;
-  const parts = [`# escape=${file.escape}`];
-  const firstFrom = file.instructions.findIndex((one) => one === stages.all[0]?.from);
-  parts.push(file.instructions.slice(0, firstFrom).map(textOf).join('\n'));
-  for (const stage of stages.all) {
-    parts.push(from(stage));
-    if (!stages.needed.has(stage)) continue;
-    const inherited = inherits ? [] : inheritedBy(stages.all, stage);
-    if (inherited.length > MAX_INHERITED) throw refusal(stage.from, `it inherits more than ${MAX_INHERITED} arguments`);
-    const steps = stage.steps.flatMap((step) => stepsFor(step, step.isDeferred ? AS_WRITTEN : { source, keyOf }));
-    parts.push([...inherited, ...steps].map(textOf).join('\n'));
+  let body = '';
+  for (const line of linesOf(stages, sources, inherits)) {
+    body += `${line}\n`;
+    if (body.length > MAX_CHARACTERS) throw new DockerfileError('it grows too large when it is prepared');
   }
-  const mounted = stages.all.flatMap((stage) => {
-    const key = keys.get(stage);
-    return key ? { name: nameOf(stage), key } : [];
-  });
-  return { text: `${parts.join('\n')}\n`, images, mounted };
+  const firstFrom = file.instructions.findIndex((one) => one === stages.all[0]?.from);
+  const head = [
+    `# escape=${file.escape}`,
+    ...file.instructions.slice(0, firstFrom).map(textOf),
+    ...Array.from(sources.copies, ([path, name]) => `FROM scratch AS ${name}\nCOPY ${JSON.stringify([path, COPIED])}`),
+  ];
+  return { text: [...head, body].join('\n'), images: sources.images, mounted: sources.mounted };
 }

@@ -1,6 +1,6 @@
 /** The files that configure Buildah in its sandbox, and those that describe one build. Pure. */
 import { createHash } from 'node:crypto';
-import { DOCKERFILE, IMAGE_CONTEXT, type BuildOptions } from '../../../api/skein/builds.js';
+import { IMAGE_CONTEXT, type BuildOptions } from '../../../api/skein/builds.js';
 import type { TarEntry } from '../../../base/tar.js';
 import { defaultProfile } from '../../../node/runtime/containerd/seccomp.js';
 import { shellWords } from '../../../platform/host/shell-words.js';
@@ -85,10 +85,11 @@ export function inputFiles(
     ...(target ? [`--target=${target.toLowerCase()}`] : []),
     ...labels.map(({ name, value }) => `--label=${name}=${value}`),
   ];
-  const build = (...more: readonly string[]) => shellWords([...words, ...more, 'context']);
+  const build = (...more: readonly string[]) => shellWords(['build', ...more]);
   const script = [
     'set -e',
     ...exported.map(({ name, value }) => shellWords(['export', `${name}=${value}`])),
+    `build() { ${shellWords(words)} "$@" context; }`,
     ...mounted.flatMap(({ name, key }) => [
       build(`--target=${name}`),
       `echo "${key}=$(cat image-id)" >>${INPUT}/arguments`,
@@ -103,7 +104,7 @@ export function inputFiles(
   return filesOf({
     build: `${script.join('\n')}\n`,
     Dockerfile: text,
-    ignore: `.dockerignore\n${DOCKERFILE}\n`,
+    ignore: '.dockerignore\n',
     arguments: lines.join(''),
     ...Object.fromEntries(secrets.map(({ value }, index) => [`secret-${index}`, Buffer.from(value, 'base64')])),
   });

@@ -7,6 +7,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { dirname } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
+import type { Clock } from '../../../base/clock.js';
 import { LeadingLines } from '../../../base/leading-lines.js';
 import { nativeScript } from '../../../platform/host/native.js';
 import { SYSTEM_PATH, type Programs } from './programs.js';
@@ -14,6 +15,7 @@ import { SYSTEM_PATH, type Programs } from './programs.js';
 /** Above the ranges of pods. There are so many because images hold files of users from directory services. */
 const IDS = { first: 0x7400_0000, count: 0x0b00_0000 };
 const CHUNK_BYTES = 2 * 2 ** 20;
+const KILL_MS = 30_000;
 const TAIL_CHARACTERS = 8192;
 
 export interface SandboxSettings {
@@ -53,17 +55,17 @@ function start({ programs, pid, cgroupFiles, root, disk, diskBytes }: SandboxSet
 }
 
 export class Sandbox {
-  /** Resolves when all its processes have ended, and so its disk is unmounted. */
-  readonly ended: Promise<void>;
   /** The end of what it has logged. */
   tail = '';
+  private readonly child: ChildProcess;
+  private readonly ended: Promise<void>;
   private readonly input: Writable;
   private readonly lifeline: Writable;
   private readonly output: Readable;
   private readonly answers: LeadingLines;
 
   constructor(settings: SandboxSettings, log: (text: string) => void) {
-    const child = start(settings);
+    const child = (this.child = start(settings));
     const [input, output, errors, lifeline] = child.stdio as unknown as [Writable, Readable, Readable, Writable];
     for (const stream of [input, output, errors, lifeline]) stream.on('error', () => undefined);
     [this.input, this.output, this.lifeline] = [input, output, lifeline];
@@ -80,6 +82,13 @@ export class Sandbox {
 
   stop(): void {
     for (const stream of [this.lifeline, this.input, this.output]) stream.destroy();
+  }
+
+  /** Resolves when all its processes have ended, and so its disk is unmounted. */
+  async end(clock: Clock): Promise<void> {
+    this.stop();
+    // In a frozen cgroup, nothing reads the pipe.
+    await this.ended.finally(clock.timer(KILL_MS, () => this.child.kill('SIGKILL')));
   }
 
   /** Rejects if it has ended instead. */

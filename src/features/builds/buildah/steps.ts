@@ -3,6 +3,7 @@
  * for a difference that test/release/builds shows. Pure.
  */
 import { posix } from 'node:path';
+import { addsRepository } from '../../../api/dockerfile/classic.js';
 import { nameOfFlag, unquoted, valueOfFlag, wordsOf, type Instruction } from '../../../api/dockerfile/parse.js';
 import { DockerfileError } from '../../../api/dockerfile/variables.js';
 
@@ -14,13 +15,20 @@ export const LITERALS = new Map([
   ['"', 'SKEIN_QUOTE'],
 ]);
 
-/** Both take the name of a stage, an image or a context, as it is written. */
+export const COPIED = '/files';
+
+/** `written` is the name of a stage, an image or a context. */
 export interface Names {
   /** Its name for Buildah. */
   readonly source: (written: string) => string;
   /** An argument that changes with its files. Buildah's cache does not always notice that of a mount. */
   readonly keyOf: (written: string) => string | undefined;
+  /** A stage that holds this path of the context as {@link COPIED}. */
+  readonly copyOf: (path: string) => string | undefined;
 }
+
+/** So many fit into a line that Buildah reads. */
+const MAX_PORTS = 5000;
 
 const REFUSED = new Map([
   ['RUN --security', 'a build has no privileges to give'],
@@ -48,7 +56,7 @@ const FIELD_NAMES = new Map([
 ]);
 
 /** The fields by the names that Buildah knows. */
-function mountIn(flag: string): Mount {
+function mountIn(flag: string, names: Names): Mount {
   const mount = new Map([['type', 'bind']]);
   for (const field of unquoted(valueOfFlag(flag)).split(',')) {
     const [written = ''] = field.split('=', 1);
@@ -58,9 +66,14 @@ function mountIn(flag: string): Mount {
   }
   // Nothing else uses a cache while a node builds.
   if (mount.get('sharing') === 'private') mount.set('sharing', 'locked');
+  if (mount.get('type') !== 'bind') return mount;
   // Without a type and a source, a change of the mounted files would not run the step again.
-  if (mount.get('type') === 'bind' && !mount.has('source')) mount.set('source', '.');
-  return mount;
+  const path = mount.get('source') || '.';
+  mount.set('source', path);
+  // Buildah compares the times of mounted files, which differ in every build from Git. It compares copies by content.
+  const isPlain = !/[$*?[\\]/.test(path);
+  const copy = mount.has('from') ? undefined : names.copyOf(isPlain ? path : '.');
+  return copy ? mount.set('from', copy).set('source', isPlain ? COPIED : `${COPIED}/${path}`) : mount;
 }
 
 function flagFor(mount: Iterable<readonly [string, string]>): string {
@@ -118,7 +131,7 @@ function flagOf(step: Instruction, flag: string, names: Names): string | string[
     throw refusal(step, `${step.keyword} --chmod with symbols is not supported; write the mode in octal`);
   if (name === 'from') return `--from=${names.source(value)}`;
   if (name === 'exclude') return excludeOf(step, value);
-  return name === 'mount' ? mountFlags(mountIn(flag), names) : flag;
+  return name === 'mount' ? mountFlags(mountIn(flag, names), names) : flag;
 }
 
 const withLiterals = (line: string) =>
@@ -127,10 +140,39 @@ const withLiterals = (line: string) =>
     return LITERALS.has(character) ? `\${${LITERALS.get(character)}}` : character;
   });
 
+/** Buildah would run the shell form of a container's command with `/bin/sh`, whatever `SHELL` says. */
+export function withShell(step: Instruction, shell: Instruction | undefined): Instruction {
+  const words = shell && ['CMD', 'ENTRYPOINT'].includes(step.keyword) && !listIn(step.rest) && listIn(shell.rest);
+  return words && !step.isDeferred ? { ...step, rest: JSON.stringify([...words, step.rest]) } : step;
+}
+
+function listIn(text: string): unknown[] | undefined {
+  try {
+    return text.startsWith('[') ? (JSON.parse(text) as unknown[]) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Buildah records a range as one port, which is not what engines expect. */
+function portsIn(rest: string): string {
+  let room = MAX_PORTS;
+  const ports = wordsOf(rest, '\\').flatMap(({ word }) => {
+    const [, first, last, protocol = ''] = /^(\d{1,5})-(\d{1,5})(\/\w{3,4})?$/.exec(word) ?? [];
+    const length = Number(last) - Number(first) + 1;
+    if (!(length > 0) || (room -= length) < 0) return word;
+    return Array.from({ length }, (_, index) => `${Number(first) + index}${protocol}`);
+  });
+  return ports.join(' ');
+}
+
 /** Throws {@link DockerfileError}. */
 export function stepsFor(step: Instruction, names: Names): Instruction[] {
+  if (step.keyword === 'EXPOSE') return [{ ...step, rest: portsIn(step.rest) }];
   const flags = step.flags.filter((flag) => !isIdle(flag)).flatMap((flag) => flagOf(step, flag, names));
-  const mounts = step.flags.filter((flag) => nameOfFlag(flag) === 'mount').map(mountIn);
+  // Buildah 1.39 can add another directory in its place, and succeed.
+  if (addsRepository(step)) throw refusal(step, 'ADD of a Git repository is not supported; use git clone in a RUN');
+  const mounts = step.flags.filter((flag) => nameOfFlag(flag) === 'mount').map((flag) => mountIn(flag, names));
   const needsLiterals = ({ word, lines }: Instruction['documents'][number]) =>
     step.keyword !== 'RUN' && !/["'\\]/.test(word) && lines.some((line) => /["'\\]/.test(line));
   const documents = step.documents.map((one) =>

@@ -1,10 +1,20 @@
 import assert from 'node:assert/strict';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { parseDockerfile } from '../../../../src/api/dockerfile/parse.js';
+import { LeadingLines } from '../../../../src/base/leading-lines.js';
+import { tarOf } from '../../../../src/base/tar.js';
+import { prepareImage } from '../../../../src/cli/images/archive.js';
 import { failureIn } from '../../../../src/features/builds/buildah/buildah.js';
 import { surplusCaches } from '../../../../src/features/builds/buildah/caches.js';
 import { forBuildah } from '../../../../src/features/builds/buildah/dockerfile.js';
 import { inputFiles } from '../../../../src/features/builds/buildah/inputs.js';
+import { withoutLayers } from '../../../../src/features/builds/buildah/known-layers.js';
 import { forClassic } from '../../../../src/features/builds/classic.js';
+import { readDockerfile } from '../../../../src/features/builds/context.js';
 
 const OPTIONS = { args: [], labels: [], noCache: false, pull: false, isOffline: false };
 const GIB = 2 ** 30;
@@ -26,8 +36,15 @@ describe('a build with Buildah', () => {
     const { text, mounted } = prepared(
       'FROM a\nFROM b\nRUN --mount=dst=/c --mount=from=0,target=/d --mount=from=e,target=/e f',
     );
-    assert.deepEqual(mounted, [{ name: 'skein-stage-0', key: 'SKEIN_STAGE_0' }]);
-    assert.match(text, /^ARG SKEIN_STAGE_0 SKEIN_IMAGES\nRUN --mount=type=bind,target=\/c,source=\. /m);
+    assert.deepEqual(
+      mounted.map(({ name }) => name),
+      ['skein-files-0', 'skein-stage-0'],
+    );
+    assert.match(text, /^FROM scratch AS skein-files-0\nCOPY \[".","\/files"\]$/m);
+    assert.match(
+      text,
+      /^ARG SKEIN_STAGE_0 SKEIN_STAGE_1 SKEIN_IMAGES\nRUN --mount=type=bind,target=\/c,source=\/files,/m,
+    );
   });
 
   it("repeats a parent stage's arguments only for a release that loses them", () => {
@@ -43,8 +60,42 @@ describe('a build with Buildah', () => {
     const filesOf = (more: object) =>
       inputFiles(prepared('FROM a'), { ...OPTIONS, ...more }, { runtime: '/runc', imageIds: [] });
     const [script = ''] = filesOf({ args }).map(({ content }) => (content as Buffer).toString());
-    assert.doesNotMatch(/^'buildah'.*/ms.exec(script)?.[0] ?? 'no line', /line/);
+    assert.doesNotMatch(/^build\(\).*/ms.exec(script)?.[0] ?? 'no line', /line/);
     assert.throws(() => filesOf({ secrets: [{ name: 'a,src=/etc/passwd', value: '' }] }), /cannot be the name/);
+  });
+
+  it('leaves out the layers that the registry has, and the client puts them back in their place', async () => {
+    const [old, fresh] = ['a', 'b'].map((one) => one.repeat(64));
+    const layer = { mediaType: 'application/vnd.oci.image.layer.v1.tar+gzip', digest: 'sha256:0', size: 1 };
+    const index = [{ Config: 'c.json', Layers: [`${old}.tar`, `${fresh}.tar`] }];
+    const files = {
+      [`${old}.tar`]: 'x'.repeat(200_001),
+      [`${fresh}.tar`]: 'y',
+      'c.json': '{}',
+      'manifest.json': JSON.stringify(index),
+    };
+    const whole = tarOf(Object.entries(files).map(([name, text]) => ({ name, content: Buffer.from(text) })));
+    const rest = await buffer(withoutLayers(whole, [`sha256:${old}`, 'sha256:absent']));
+    assert.ok(rest.length < 10_000);
+    const directory = await mkdtemp(join(tmpdir(), 'skein-layers-'));
+    try {
+      const { manifest, blobs } = await prepareImage(
+        Readable.from([rest]),
+        directory,
+        new Map([[`sha256:${old}`, layer]]),
+      );
+      const { layers } = JSON.parse(manifest.toString());
+      assert.deepEqual([layers[0], layers[1].digest, blobs.length], [layer, blobs[1]?.digest, 2]);
+    } finally {
+      await rm(directory, { recursive: true });
+    }
+  });
+
+  it('takes the Dockerfile only from the start of a context', async () => {
+    const read = (name: string) =>
+      readDockerfile(new LeadingLines(tarOf([{ name, content: Buffer.from('FROM ä') }]), 0));
+    assert.equal(await read('.dockerfile.skein'), 'FROM ä');
+    await assert.rejects(read('Dockerfile'), /does not start with the Dockerfile/);
   });
 
   it('reports the start and the cause of a long failure', () => {
