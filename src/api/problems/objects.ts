@@ -300,6 +300,7 @@ function diagnoseBoundClaim({ conditions = [] }: NonNullable<PersistentVolumeCla
       remedy:
         "Let a second node match the pod's node selector, affinity, tolerations and requests, and replicate all its claims.",
       inProject: {
+        cause: (stuck.message ?? POD_CANNOT_FOLLOW).replace('its selectors or tolerations', 'its placement'),
         remedy:
           "Let a second machine match the service's `deploy.placement` and reservations, and replicate all its volumes.",
       },
