@@ -19,7 +19,7 @@ services:
           source: ./empty,
           target: /data/empty,
           bind: { create_host_path: true },
-          x-skein: { size: 100m, storage_class: skein-local, backup: true },
+          x-skein: { size: 100m, storage_class: skein-local, backup: true, points: false },
         }
       - ./site:/data/site
       - { type: tmpfs, target: /data/memory, tmpfs: { size: 2m } }
@@ -42,7 +42,8 @@ services:
       - /data/own
       - { type: volume, source: outer, target: /data/outer, read_only: true }
 volumes:
-  named: { name: custom, driver: local, x-skein: { size: 100m, storage_class: skein-local, backup: true } }
+  named:
+    { name: custom, driver: local, x-skein: { size: 100m, storage_class: skein-local, backup: true, points: true } }
   bare:
   outer:
   foreign: { external: true }
