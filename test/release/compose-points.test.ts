@@ -174,12 +174,13 @@ describe('three databases and a bad migration', function () {
   });
 
   it('starts a copy of the past beside the project, with its built image', async () => {
+    await order();
     await skein('volume', 'points', '-p', 'shop', '--take');
     await order();
     await skein('rewind', '-p', 'shop', '--to', '0s', '--as', 'then');
     await have(rows - 1, 'then');
     await until('the built image runs', () =>
-      skein('exec', '-p', 'shop', '-n', 'then', '-T', 'web', 'test', '-e', '/built').then(() => true),
+      cluster.kubectlMust(safe, ['-n', 'then', 'exec', 'deploy/web', '--', 'test', '-e', '/built']).then(() => true),
     );
     await have(rows);
     await skein('delete', 'namespace', 'then');

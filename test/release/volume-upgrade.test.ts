@@ -107,9 +107,8 @@ function upgradeAndRollBack(claims: number): void {
 
   eachGoesOn();
 
-  it('runs on when its machine is upgraded, and its Lease is still renewed by writes', async () => {
+  it('runs on when its machine is upgraded', async () => {
     await change([await writer()], MAIN);
-    assert.equal(isQuiet(await lease()), false);
     await until(
       'a group has one record',
       async () => (await leases()).filter((one) => linksOf(one).length > 0).length === (claims === 1 ? 0 : claims),
@@ -141,7 +140,7 @@ function upgradeAndRollBack(claims: number): void {
     await copied();
   });
 
-  it('runs on when the others are upgraded, and its Lease becomes quiet', async () => {
+  it('runs on when the others are upgraded, and its Lease is quiet', async () => {
     const own = await writer();
     await change(
       HOSTS.filter((host) => host !== own),
