@@ -37,6 +37,8 @@ export interface Inspection {
   readonly isUnchanged?: boolean;
   /** The service runs, and its file names no platform. An image for another CPU must not replace it. */
   readonly needsOwnPlatform?: boolean;
+  /** Replaces one of `specs` when its machine no longer runs this service, which is how a lost machine shows. */
+  readonly elsewhere?: { readonly service: string; readonly spec: PodSpec };
 }
 
 export const isInspection = ({ metadata }: Pod): boolean => metadata.annotations?.[INSPECT_IMAGE] !== undefined;
@@ -78,6 +80,9 @@ export function inspectionSpec(
   };
 }
 
+const nodesOf = (service: string, pods: readonly Pod[]) =>
+  new Set(pods.filter((one) => serviceOf(one) === service && isReady(one)).map(({ spec }) => spec?.nodeName));
+
 /** Plans inspections of the images that are new, or whose tags are to be resolved again. */
 export function planInspections(
   { services }: Translation,
@@ -87,13 +92,7 @@ export function planInspections(
 ): Inspection[] {
   return services.flatMap(({ workload, images }) => {
     const { spec: pod = { containers: [] } } = templateOf(workload) ?? {};
-    const nodes = new Set(
-      pods.filter((one) => serviceOf(one) === serviceOf(workload) && isReady(one)).map(({ spec }) => spec?.nodeName),
-    );
-    const places =
-      nodes.size > 0
-        ? Array.from(nodes, (nodeName) => ({ nodeName }))
-        : [{ affinity: pod.affinity, nodeSelector: pod.nodeSelector }];
+    const nodes = nodesOf(serviceOf(workload), pods);
     // A machine that forbids them rejects this pod as it would the service's.
     const { securityContext } = pod;
     const { sysctls } = securityContext ?? {};
@@ -109,9 +108,12 @@ export function planInspections(
       if (isUnchanged && before.settings && !hasNewSysctls) return [];
       const own = containersOf(workload).find(({ name }) => name === objectName(service));
       const policy = isPulled ? 'Always' : pull === 'never' ? 'Never' : 'IfNotPresent';
-      const specs = places.map((place) => inspectionSpec(reference, policy, own, { ...place, securityContext }));
+      const specAt = (place: object) => inspectionSpec(reference, policy, own, { ...place, securityContext });
+      const scheduled = specAt({ affinity: pod.affinity, nodeSelector: pod.nodeSelector });
+      const specs = nodes.size > 0 ? Array.from(nodes, (nodeName) => specAt({ nodeName })) : [scheduled];
       const needsOwnPlatform = nodes.size > 0 && !pod.nodeSelector?.['kubernetes.io/arch'];
-      return [{ wish, isPulled, specs, isUnchanged, needsOwnPlatform }];
+      const elsewhere = { service: serviceOf(workload), spec: scheduled };
+      return [{ wish, isPulled, specs, isUnchanged, needsOwnPlatform, elsewhere }];
     });
   });
 }
@@ -177,34 +179,44 @@ export async function inspectImages(
   { clock, random, report }: Environment,
 ): Promise<Map<string, KnownImage>> {
   const known = new Map(before);
-  const waiting = new Map<string, Inspection>();
+  const waiting = new Map<string, { inspection: Inspection; node: string | undefined; sinceMs: number }>();
   // Other commands may be inspecting images at the same time.
   const own = new Set<string | undefined>();
+  async function start(inspection: Inspection, spec: PodSpec): Promise<void> {
+    const name = `${objectName(inspection.wish.service)}-pull-${safeSuffix(random, 5)}`;
+    const labels = { [PROJECT_LABEL]: objectName(client.project) };
+    const metadata = { name, namespace: client.namespace, labels, annotations: { [INSPECT_IMAGE]: 'true' } };
+    own.add(name);
+    if (await client.create({ apiVersion: 'v1', kind: 'Pod', metadata, spec }))
+      waiting.set(name, { inspection, node: spec.nodeName, sinceMs: clock.monotonicMs() });
+  }
   for (const pod of await client.pods()) if (hasExpired(pod, clock.nowMs())) await client.discard(pod);
   try {
     for (const inspection of inspections) {
       const { service, reference } = inspection.wish;
       if (!inspection.isOptional && !inspection.isUnchanged)
         report.progress(`${service}: pulling ${printable(reference.split('@', 1)[0] ?? '')}\n`);
-      for (const spec of inspection.specs) {
-        const name = `${objectName(service)}-pull-${safeSuffix(random, 5)}`;
-        const labels = { [PROJECT_LABEL]: objectName(client.project) };
-        const metadata = { name, namespace: client.namespace, labels, annotations: { [INSPECT_IMAGE]: 'true' } };
-        own.add(name);
-        if (await client.create({ apiVersion: 'v1', kind: 'Pod', metadata, spec })) waiting.set(name, inspection);
-      }
+      for (const spec of inspection.specs) await start(inspection, spec);
     }
     for (const startMs = clock.monotonicMs(); waiting.size > 0; await clock.sleep(POLL_MS)) {
       const pods = await client.pods();
-      const elapsedMs = clock.monotonicMs() - startMs;
-      for (const [name, inspection] of waiting) {
+      const nowMs = clock.monotonicMs();
+      // A pod that this loop starts is not among `pods`.
+      for (const [name, { inspection, node, sinceMs }] of Array.from(waiting)) {
         const { service, reference } = inspection.wish;
         const pod = pods.find(({ metadata }) => metadata.name === name);
         const outcome: Outcome = pod
           ? outcomeOf(pod)
           : { type: 'failed', text: `the pod ${name} was deleted by somebody else` };
-        const isPending = outcome.type === 'waiting' || (outcome.type === 'unscheduled' && elapsedMs < SCHEDULING_MS);
-        if (isPending && elapsedMs <= timeoutMs) continue;
+        const { elsewhere } = inspection;
+        if (node && elsewhere && (!pod || outcome.type === 'waiting') && !nodesOf(elsewhere.service, pods).has(node)) {
+          waiting.delete(name);
+          await start(inspection, elsewhere.spec);
+          continue;
+        }
+        const isPending =
+          outcome.type === 'waiting' || (outcome.type === 'unscheduled' && nowMs - sinceMs < SCHEDULING_MS);
+        if (isPending && nowMs - startMs <= timeoutMs) continue;
         if ((isPending || outcome.type === 'failed') && !inspection.isOptional) {
           const text = outcome.type === 'failed' ? outcome.text : `timed out while ${reference} is being pulled`;
           const mayPass = outcome.type !== 'failed' || outcome.isUnpulled;

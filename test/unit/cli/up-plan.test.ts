@@ -36,6 +36,8 @@ describe('the plan of a Compose command', function () {
   /** After this many writes, no request of the command arrives any more. */
   let writesLeft = Infinity;
   let meanwhile: (() => Promise<unknown>) | undefined;
+  /** The node of new pods, and one whose kubelet reports nothing. */
+  let nodes: { used?: string; lost?: string } = {};
   const gate = createServer((incoming, answer) => {
     const { method, url = '', headers } = incoming;
     if (writesLeft <= 0) return void answer.writeHead(400).end();
@@ -47,7 +49,7 @@ describe('the plan of a Compose command', function () {
     );
   });
   async function fresh(): Promise<void> {
-    [namespace, history, writesLeft, meanwhile] = [`test-${++count}`, [], Infinity, undefined];
+    [namespace, history, writesLeft, meanwhile, nodes] = [`test-${++count}`, [], Infinity, undefined, {}];
     await cluster.client.create(kinds.NAMESPACES, { metadata: { name: namespace } });
   }
   before(async () => {
@@ -104,7 +106,10 @@ describe('the plan of a Compose command', function () {
     if (wanted && pod?.metadata.annotations.template !== wanted) {
       const { labels, annotations } = spec.template.metadata;
       const own = { namespace, name: metadata.uid, labels, annotations: { ...annotations, template: wanted } };
-      const made = await client.create<Json>(PODS, { ...spec.template, metadata: own });
+      const made = await client.create<Json>(PODS, {
+        spec: { ...spec.template.spec, nodeName: nodes.used },
+        metadata: own,
+      });
       const isReady = made.spec.containers[0].image !== 'slow';
       const conditions = [{ type: 'Ready', status: isReady ? 'True' : 'False' }];
       await client.updateStatus(PODS, {
@@ -124,6 +129,7 @@ describe('the plan of a Compose command', function () {
       await cluster.client.patch(CLAIMS, namespace, metadata.name, 'merge', { metadata: { finalizers: null } });
     for (const kind of WORKLOADS) for (const workload of await list(kind)) await reconcile(kind, workload);
     for (const pod of (await list(PODS)).filter(({ metadata }) => metadata.annotations[INSPECT_IMAGE])) {
+      if (nodes.lost && pod.spec.nodeName === nodes.lost) continue;
       const id = pod.spec.containers[0].image;
       const message = JSON.stringify({ id, settings: { Volumes: id === 'store:1' ? ['/srv/rows'] : [] } });
       await cluster.client.updateStatus(PODS, {
@@ -188,6 +194,29 @@ describe('the plan of a Compose command', function () {
         outcomes.add(JSON.stringify((await Promise.all(all.map(list))).map((objects) => objects.map(serviceOf))));
       }
       assert.equal(outcomes.size, 1, [...outcomes].join('\n'));
+    });
+  }
+
+  for (const line of ['up', 'rollback']) {
+    it(`pulls elsewhere if the service's node is lost as ${line} begins`, async () => {
+      nodes = { used: 'a' };
+      for (const image of ['web:1', 'web:2']) {
+        write({ web: { image } });
+        await must('up');
+      }
+      write({ web: { image: 'web:1' } });
+      const [pod] = await list(PODS);
+      nodes = { used: 'b', lost: 'a' };
+      meanwhile = () => {
+        meanwhile = undefined;
+        return cluster.client.updateStatus(PODS, {
+          ...pod,
+          status: { conditions: [{ type: 'Ready', status: 'False' }] },
+        });
+      };
+      await must(`${line} --timeout 1m`);
+      const places = (await list(PODS)).map(({ spec }) => `${spec.containers[0].image} ${spec.nodeName}`);
+      assert.deepEqual(places, ['web:1 b']);
     });
   }
 
