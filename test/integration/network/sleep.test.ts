@@ -86,7 +86,7 @@ describe('packets for sleeping pods in the real kernel', function () {
   it("neither counts nor holds probes, a pod's own connections, or their replies", async () => {
     await apply();
     await python([connect(PROBE_SOURCE, A), connect(A, A)].join('\n'));
-    assert.deepEqual(await sockets(), { listening: new Set(['80/TCP', '53/UDP']), hasClients: false });
+    assert.deepEqual(await sockets(), { listening: new Set(['80/TCP', '53/UDP']), hasClients: false, clients: [] });
     await python(connect(A, CLIENT));
     assert.deepEqual([held, countsIn(await saved()).get('a')], [[], 0]);
   });
