@@ -13,7 +13,12 @@ const NETWORKING = '/apis/networking.k8s.io/v1/namespaces/default';
 
 describe('workers behind NATs', function () {
   this.timeout(5 * WAIT_MS);
-  const cluster = useCluster(3, { agents: false, sites: THREE_SITES, problems: [] });
+  const cluster = useCluster(3, {
+    agents: false,
+    sites: THREE_SITES,
+    // The volume ends on the only peer, and workers take no copies unless they are told to.
+    problems: [/^PersistentVolumeClaim default\/data has no current copy$/],
+  });
   const sites = new Sites(cluster);
   const { lab } = cluster;
   eachGoesOn();
