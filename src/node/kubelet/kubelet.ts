@@ -7,95 +7,40 @@
  * informer is synced and `isCurrent` says that this peer's state can be believed.
  */
 import { waitAtMost } from '../../base/at-most.js';
-import type { Cancel, Clock } from '../../base/clock.js';
+import type { Cancel } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
-import { errorText, type Logger } from '../../base/log.js';
-import { noMetrics, type Metrics } from '../../base/metrics.js';
-import type { Random } from '../../base/random.js';
-import { within, type Tracer } from '../../base/tracing.js';
+import { errorText } from '../../base/log.js';
+import { noMetrics } from '../../base/metrics.js';
+import { within } from '../../base/tracing.js';
 import { runQueueWorker } from '../../client/queue-worker.js';
-import { unsupervised, type Supervisor } from '../../client/supervisor.js';
+import { unsupervised } from '../../client/supervisor.js';
 import { WorkQueue } from '../../client/work-queue.js';
 import type { Stored } from '../../api/object.js';
 import { PODS } from '../../api/resource.js';
 import type { Pod } from '../../api/types/core-v1.js';
-import type { Client } from '../../client/client.js';
 import { LAST_EVENTS_MS } from '../../client/event-gathering.js';
 import { createEventRecorder, type EventRecorder, type EventType } from '../../client/event-recorder.js';
 import { Informer } from '../../client/informer.js';
-import type { ImageManager } from '../images/image-manager.js';
 import { Prober, type ProbeCount } from '../probes/prober.js';
-import type { Runtime } from '../runtime/runtime.js';
-import type { ClaimMounter } from '../volumes/claims/claim-volumes.js';
 import { objectSource } from '../volumes/mounts/object-source.js';
-import { PodVolumes, type PodFiles, type PodVolumesDeps } from '../volumes/mounts/pod-volumes.js';
-import { ServiceAccountTokens, type TokenKeys } from '../volumes/mounts/service-account-tokens.js';
+import { PodVolumes, type PodFiles } from '../volumes/mounts/pod-volumes.js';
+import { ServiceAccountTokens } from '../volumes/mounts/service-account-tokens.js';
 import { StorageOperations } from '../volumes/storage-operations.js';
-import type { BackoffRule } from './container-notes.js';
-import type { NodeContext } from './container-starter.js';
-import type { EndpointDrain } from './endpoint-drain.js';
 import { deadContainers } from './eviction/dead-containers.js';
 import { execAnswer, runCommand } from './hooks.js';
+import type { KubeletDeps, KubeletOptions } from './kubelet-deps.js';
 import { KubeletMetrics, type SyncKind } from './kubelet-metrics.js';
 import { isTerminalPhase, sameStatus, changesOnlyStatus, type Observed } from './pod-model.js';
-import type { PodDevices } from './pod-devices.js';
 import type { Suspension, Verdict } from './plan.js';
 import { orphan, podsSeenIn } from './orphans.js';
-import { PodAdmitter, type NodeView } from './pod-admitter.js';
+import { PodAdmitter } from './pod-admitter.js';
 import { newPodState, PodWorker } from './pod-worker.js';
 import { Resizer } from './resizer.js';
 import { learn } from './status-writer.js';
 import type { PodState } from './pod-state.js';
 import { SyncSlots } from './sync-slots.js';
-import type { KeepData } from './leaving-data.js';
 import { PodSleep } from './pod-sleep.js';
-
-export interface KubeletDeps {
-  readonly client: Client;
-  readonly runtime: Runtime;
-  readonly images: Pick<ImageManager, 'ensure'>;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Logger;
-  readonly metrics?: Metrics;
-  readonly supervisor?: Supervisor;
-  /** Says when work on a pod is traced. */
-  readonly tracer?: Tracer;
-  /** This node's object, for the node's own admission; undefined while it is not registered. */
-  readonly node?: NodeView;
-  /** Why this node takes no such pod now, though it has room; undefined when it does. */
-  readonly refusal?: (pod: Pod) => Verdict | undefined;
-  /** False while this peer's copy of the cluster's state may lag behind what it ran before. True by default. */
-  readonly isCurrent?: () => boolean;
-  /** Makes what is behind claims usable for pods; without it, pods with claims wait. */
-  readonly claims?: ClaimMounter;
-  /** Without it, pods get no devices. */
-  readonly devices?: PodDevices;
-  /** Lets pods go on until Services send their requests elsewhere. */
-  readonly endpointDrain?: Pick<EndpointDrain, 'of'>;
-  readonly keepData?: KeepData | undefined;
-  /** Without it, pods' tokens are refreshed only when they are due. */
-  readonly tokenKeys?: TokenKeys;
-  readonly view?: PodVolumesDeps['view'];
-  /** Where pods' files are kept; on this machine's disk by default. */
-  readonly files?: (sources: PodVolumesDeps) => PodFiles;
-}
-
-export interface KubeletOptions {
-  readonly context: NodeContext;
-  /** The node's data directory; pods' files are below `pods`. */
-  readonly root: string;
-  /** Mount tmpfs for `emptyDir` with `medium: Memory`. */
-  readonly tmpfs?: boolean;
-  /** Pods worked on at the same time; 10 by default. */
-  readonly workers?: number;
-  /** The interval at which each pod is synced again and its volumes refreshed, in milliseconds; 60,000 by default. */
-  readonly resyncMs?: number;
-  /** The interval between searches for orphans, in milliseconds; 60,000 by default. */
-  readonly sweepMs?: number;
-  /** Back-off of crashing containers; 10 s to 5 min, forgotten after 10 min, by default. */
-  readonly backoff?: BackoffRule;
-}
+import { VolumeRefresher } from './volume-refresher.js';
 
 const kindOf = ({ pod, observed, removed }: PodState): SyncKind => {
   if (removed || pod.metadata.deletionTimestamp !== undefined) return 'terminating';
@@ -125,7 +70,7 @@ export class Kubelet implements Service {
   private readonly slots: SyncSlots;
   private readonly states = new Map<string, PodState>();
   private readonly metrics: KubeletMetrics;
-  private readonly refreshedMs = new Map<string, number>();
+  private readonly refresher: VolumeRefresher;
   /** Pods that were removed without a sync; only finalizers keep them. */
   private readonly released = new WeakSet<PodState>();
   private readonly cancels: Cancel[] = [];
@@ -179,7 +124,7 @@ export class Kubelet implements Service {
       states: () => this.states.values(),
       allocatable: () => deps.node?.known()?.status?.allocatable ?? options.context.allocatable,
       // Downward API files show the resources.
-      allocated: (uid) => this.refreshedMs.set(uid, -Infinity),
+      allocated: (uid) => this.refresher.expire(uid),
     });
     this.worker = new PodWorker(
       {
@@ -203,6 +148,14 @@ export class Kubelet implements Service {
         ...(deps.endpointDrain ? { endpointDrain: deps.endpointDrain } : {}),
       },
       options.backoff,
+    );
+    this.refresher = new VolumeRefresher(
+      {
+        clock,
+        refresh: (state) => this.worker.refreshVolumes(state),
+        onFailure: ({ pod }, error) => event(pod, 'Warning', 'FailedMount', errorText(error)),
+      },
+      options.resyncMs ?? 60_000,
     );
   }
 
@@ -429,7 +382,7 @@ export class Kubelet implements Service {
     this.prober.forget(uid);
     this.metrics.forget(uid);
     this.states.delete(uid);
-    this.refreshedMs.delete(uid);
+    this.refresher.forget(uid);
   }
 
   private async syncMeasured(uid: string): Promise<void> {
@@ -455,7 +408,7 @@ export class Kubelet implements Service {
     const state = this.states.get(uid);
     if (!state || this.stopped) return;
     await this.admitter.admitOnce(state);
-    await this.refreshVolumes(state);
+    await this.refresher.refreshIfDue(state);
     const { requeueAfterMs, gone } = await this.worker.sync(state);
     this.sleep.supervisor?.synced(state);
     if (gone) {
@@ -468,24 +421,8 @@ export class Kubelet implements Service {
 
   private refreshAllVolumes(): void {
     for (const uid of this.states.keys()) {
-      this.refreshedMs.set(uid, -Infinity);
+      this.refresher.expire(uid);
       this.queue.add(uid);
-    }
-  }
-
-  /** ConfigMaps, Secrets and downward API files follow their sources while the pod runs. */
-  private async refreshVolumes(state: PodState): Promise<void> {
-    const now = this.deps.clock.monotonicMs();
-    const last = this.refreshedMs.get(state.uid);
-    if (last === undefined) this.refreshedMs.set(state.uid, now);
-    if (last === undefined || now - last < (this.options.resyncMs ?? 60_000)) return;
-    this.refreshedMs.set(state.uid, now);
-    const running = state.observed.containers.some((container) => container.state === 'running');
-    if (!running || state.ending.signal.aborted) return;
-    try {
-      await this.worker.refreshVolumes(state);
-    } catch (error) {
-      this.event(state.pod, 'Warning', 'FailedMount', errorText(error));
     }
   }
 

@@ -9,7 +9,6 @@
  * on without an agent; a failed `runSandbox` leaves nothing behind; every call but streams ends within its time limit.
  * Safe for concurrent use, also per pod.
  */
-import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
@@ -38,25 +37,26 @@ import type {
   SandboxConfig,
   Warn,
 } from '../runtime.js';
-import { jsonAny, METHODS, timestampMs, type Timestamp } from './api.js';
-import { ContainerdClient, unlessGone } from './client.js';
+import { jsonAny, METHODS } from './api.js';
+import { ContainerdClient } from './client.js';
 import { Commands } from './commands.js';
 import { Containers, hasEnded, isRunning, mayWriteLog, type TrackedContainer } from './containers.js';
+import { readDiskUse } from './disk-use.js';
 import { followEvents, type EventListener } from './events.js';
 import { readHost } from './host.js';
 import { volumesIn } from './image-volumes.js';
 import { ContainerdImages } from './images.js';
 import { Launcher, type LogLimits } from './launcher.js';
 import { readLog } from './logs.js';
-import { containerOf, signalNumber } from './observation.js';
+import { containerOf } from './observation.js';
 import { Records } from './records.js';
 import type { RegistrySettings } from './registry/download.js';
 import { Sandboxes } from './sandboxes.js';
 import { SharedMemory } from './shared-memory.js';
 import { limitsOf, type Host } from './specification.js';
 import { StagedMounts } from '../staged-mounts.js';
-import { discardTask, KILL_MS } from './tasks.js';
-import { SNAPSHOTTER } from './unpacking.js';
+import { Stopper } from './stopper.js';
+import { discardTask } from './tasks.js';
 import { isStateSearchable } from './user-namespaces.js';
 
 export interface ContainerdRuntimeOptions {
@@ -94,7 +94,6 @@ type Observed = { readonly sandboxes: readonly Sandbox[]; readonly containers: r
 
 const NAMESPACE = 'skein';
 const LOG: LogLimits = { maxBytes: 10 << 20, maxFiles: 5 };
-const SIGKILL = 9;
 const RESOURCES_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/LinuxResources';
 
 export class ContainerdRuntime implements Runtime {
@@ -108,6 +107,7 @@ export class ContainerdRuntime implements Runtime {
   private readonly staging: StagedMounts;
   private readonly podCgroups: PodCgroups;
   private readonly commands: Commands;
+  private readonly stopper: Stopper;
   private readonly sandboxes: Sandboxes;
   private readonly resolvConfs: ResolvConfFiles;
   private readonly listeners = new Set<(event: RuntimeEvent) => void>();
@@ -141,6 +141,7 @@ export class ContainerdRuntime implements Runtime {
     this.podCgroups = new PodCgroups(command, join(stateDirectory, 'pod-cgroups'));
     this.launcher = new Launcher({ ...deps, client, images, containers, command, sharedMemory, staging }, settings);
     this.commands = new Commands(client, deps.clock, (id) => records.folderOf(id));
+    this.stopper = new Stopper(client, deps.clock, containers);
     this.sandboxes = new Sandboxes(deps, containers, stateDirectory);
     this.resolvConfs = new ResolvConfFiles(stateDirectory);
   }
@@ -291,42 +292,11 @@ export class ContainerdRuntime implements Runtime {
   }
 
   async stopContainer(id: string, graceSeconds: number): Promise<void> {
-    await this.end(id, graceSeconds, true);
+    await this.stopper.end(id, graceSeconds, true);
   }
 
   askToStop(id: string, seconds: number): Promise<boolean> {
-    return this.end(id, seconds, false);
-  }
-
-  /** Resolves with whether the container has ended. */
-  private async end(id: string, graceSeconds: number, mayKill: boolean): Promise<boolean> {
-    const known = this.containers.get(id);
-    if (!known || hasEnded(known) || known.pid === 0) return true;
-    const end = this.client.call<{ exitStatus: number; exitedAt: Timestamp | null }>(
-      METHODS.wait,
-      { containerId: id },
-      { timeoutMs: graceSeconds * 1000 + KILL_MS },
-    );
-    const over = end.then(
-      () => true,
-      () => true,
-    );
-    let isOver = false;
-    if (graceSeconds > 0) {
-      await this.signal(id, signalNumber(known.facts.container?.stopSignal));
-      isOver = await Promise.race([over, this.deps.clock.sleep(graceSeconds * 1000).then(() => false)]);
-    }
-    if (!isOver && !mayKill) return false;
-    if (!isOver) await this.signal(id, SIGKILL);
-    try {
-      const { exitStatus, exitedAt } = await end;
-      await this.containers.ended(known, exitStatus, timestampMs(exitedAt));
-    } catch (error) {
-      // The task was released meanwhile, by the caller that first saw it exit.
-      unlessGone(error);
-      await this.containers.all();
-    }
-    return true;
+    return this.stopper.end(id, seconds, false);
   }
 
   ownVolumes(id: string): Promise<OwnVolume[]> {
@@ -376,23 +346,7 @@ export class ContainerdRuntime implements Runtime {
 
   async diskUse(id: string): ReturnType<Runtime['diskUse']> {
     const known = this.containers.get(id);
-    if (!known) return undefined;
-    const key = { snapshotter: SNAPSHOTTER, key: known.snapshot };
-    const usage = await this.client
-      .call<{ size: number; inodes: number }>(METHODS.snapshotUsage, key)
-      .catch(unlessGone);
-    const folder = this.containers.records.folderOf(id);
-    const logs = (await readdir(folder).catch(() => [])).filter((name) => name.startsWith('log'));
-    const sizes = await Promise.all(
-      logs.map((name) =>
-        stat(join(folder, name)).then(
-          ({ size }) => size,
-          () => 0,
-        ),
-      ),
-    );
-    const logBytes = sizes.reduce((sum, size) => sum + size, 0);
-    return usage && { writtenBytes: usage.size, logBytes, writtenInodes: usage.inodes, logInodes: logs.length };
+    return known && readDiskUse(this.client, known.snapshot, this.containers.records.folderOf(id));
   }
 
   imageStatus(reference: string): Promise<Image | undefined> {
@@ -440,13 +394,6 @@ export class ContainerdRuntime implements Runtime {
       await known.ending;
     }
     this.emit(known.facts.pod.uid);
-  }
-
-  private async signal(containerId: string, signal: number): Promise<void> {
-    const known = this.containers.get(containerId);
-    if (known && signal === SIGKILL) known.killed = true;
-    // The process may have exited, which some versions report as not found and others as a failure.
-    await this.client.call(METHODS.kill, { containerId, signal }).catch(() => undefined);
   }
 
   private need(id: string): TrackedContainer {

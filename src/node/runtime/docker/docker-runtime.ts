@@ -24,7 +24,6 @@ import type {
   LogOptions,
   OwnVolume,
   PodNetwork,
-  ProcessUser,
   Runtime,
   RuntimeEvent,
   RuntimeFeatures,
@@ -36,6 +35,7 @@ import { EngineContainers } from './containers.js';
 import { DockerEngine } from './engine.js';
 import { EngineEvents, type ContainerChange } from './events.js';
 import { PLAIN_ENGINE, readFeatures, type EngineFeatures } from './features.js';
+import { HostProcesses } from './host-processes.js';
 import { findImageDirectory } from './image-store.js';
 import { ImageVolumes } from './image-volumes.js';
 import { DockerImages } from './images.js';
@@ -43,16 +43,14 @@ import { InspectionCache } from './inspection-cache.js';
 import { Inventory } from './inventory.js';
 import { containerName, DEFAULT_SCOPE, LABEL, podOf } from './labels.js';
 import { Listing, type Observed } from './listing.js';
-import { joinOf, namingOf, sandboxOf, type InspectedContainer } from './observation.js';
+import { joinOf, namingOf, sandboxOf } from './observation.js';
 import { SingleContainerPods } from './single-container-pods.js';
-import { enableGroupKill } from '../oom.js';
 import { lowestOomScore, mayRaiseLimits } from '../oom-score.js';
 import { openFilesLimit } from '../open-files.js';
 import { PAUSE_IMAGE } from './pause-image.js';
 import { hasKernel } from '../kernel-version.js';
 import { PodCgroups } from '../pod-cgroups.js';
 import type { ProcessLimits } from '../process-limits.js';
-import { findCgroupParent } from './cgroup-parent.js';
 import { connectToPod } from '../port-forward.js';
 import { ResolvConfFiles } from '../resolv-conf.js';
 import { StagedMounts } from '../staged-mounts.js';
@@ -68,7 +66,7 @@ import { readDiskUse } from './disk-use.js';
 import { readCgroup } from '../cgroup-use.js';
 import { readStats } from './stats.js';
 import { dialAttach, mainProcess, readLogs, relay, runAttach, runExec } from './streams.js';
-import { StrictUsers, userOfProcess } from './users.js';
+import { StrictUsers } from './users.js';
 
 export interface DockerRuntimeOptions {
   /** `unix:///var/run/docker.sock` or `tcp://host:port`. */
@@ -113,15 +111,12 @@ export class DockerRuntime implements Runtime {
   private readonly staging: StagedMounts;
   private readonly imageVolumes: ImageVolumes;
   private readonly strictUsers: StrictUsers;
-  /** The users of the containers that this process started, by id. */
-  private readonly users = new Map<string, ProcessUser | undefined>();
+  private readonly processes: HostProcesses;
   private architecture = '';
   private lowestOomScore = -1000;
   private openFiles: number | undefined;
   private directory: Promise<string | undefined> | undefined;
   private engineFeatures = PLAIN_ENGINE;
-  private engineCgroup: string | undefined;
-  private findingCgroup: Promise<void> | undefined;
 
   constructor(
     private readonly deps: DockerRuntimeDependencies,
@@ -142,16 +137,16 @@ export class DockerRuntime implements Runtime {
     this.staging = new StagedMounts(deps.command ?? systemCommand, join(options.stateDirectory, 'mounts'));
     this.imageVolumes = new ImageVolumes(this.engine, this.staging);
     this.strictUsers = new StrictUsers(this.engine, this.scope);
-    const started = async (id: string) => {
-      await this.confine(id);
-      await this.readUser(id);
-      await this.killAsGroup(id);
-    };
+    const { scope, engine, inventory, isHere } = this;
+    const features = () => this.engineFeatures;
+    this.processes = new HostProcesses({ ...deps, engine, inspections, scope, isHere, features });
+    const started = (id: string) => this.processes.containerStarted(id);
     this.lone = new SingleContainerPods(
       { ...deps, containers, inspections, images, network, started },
       options.stateDirectory,
     );
-    const { scope, engine, inventory, lone, users } = this;
+    const { lone } = this;
+    const { users } = this.processes;
     this.listing = new Listing({ log: deps.log, scope, engine, inspections, inventory, lone, network, users });
   }
 
@@ -187,8 +182,7 @@ export class DockerRuntime implements Runtime {
     const files = seen.map(({ Config }) => Config.Labels[LABEL.resolvConf] ?? '');
     await this.resolvConfs.sweep(new Set([...files, ...this.lone.resolvConfPaths]));
     await this.lone.sweep(seen);
-    // Only new containers wait for this.
-    this.findingCgroup = this.findCgroup(seen);
+    this.processes.start(seen);
     this.events ??= new EngineEvents(this.engine, this.deps.clock, this.deps.log, this.scope, {
       changed: (change) => this.changed(change),
       connected: () => {
@@ -202,7 +196,7 @@ export class DockerRuntime implements Runtime {
   }
 
   async stop(): Promise<void> {
-    await this.findingCgroup;
+    await this.processes.stop();
     await this.events?.stop();
     this.events = undefined;
     await this.network.close();
@@ -223,7 +217,7 @@ export class DockerRuntime implements Runtime {
 
   async runSandbox(config: SandboxConfig): Promise<Sandbox> {
     if (config.userNamespace) throw new RuntimeError('ERR_SANDBOX', 'Docker has no user namespaces for single pods');
-    await this.cgroupFound();
+    await this.processes.cgroupFound();
     const resolvConfPath = await this.resolvConfs.write(config);
     if (this.lone.takes(config)) return this.lone.run(config, resolvConfPath);
     const mode = config.hostNetwork ? 'host' : this.network.managed ? 'bare' : 'bridge';
@@ -234,7 +228,7 @@ export class DockerRuntime implements Runtime {
       await this.network.handOver(config.replaces, id);
       await this.containers.start(id, 'ERR_SANDBOX');
       const seen = await this.inspections.refresh(id);
-      await this.confine(id);
+      await this.processes.confine(id);
       if (config.limits) await this.updateSandbox(id, config.limits);
       if (!config.hostNetwork) await this.attachNetwork(id, seen.State.Pid);
       return sandboxOf(seen, this.network.of(id));
@@ -286,7 +280,7 @@ export class DockerRuntime implements Runtime {
   }
 
   private async create(wanted: ContainerConfig, warn?: Warn): Promise<string> {
-    await this.cgroupFound();
+    await this.processes.cgroupFound();
     const config = this.engineFeatures.omitsHostname ? await this.withHostnameFile(wanted) : wanted;
     if (this.lone.has(config.sandboxId)) return this.lone.create(config, this.setting(), warn);
     const place = joinOf(await this.inspections.known(config.sandboxId));
@@ -326,7 +320,7 @@ export class DockerRuntime implements Runtime {
   async removeContainer(id: string): Promise<void> {
     const labels = this.inspections.get(id)?.Config.Labels ?? {};
     await this.containers.remove(id);
-    this.users.delete(id);
+    this.processes.users.delete(id);
     await this.imageVolumes.release(id);
     await this.lone.forget(id, labels);
   }
@@ -443,54 +437,15 @@ export class DockerRuntime implements Runtime {
 
   private setting(): ContainerSetting {
     const log = this.options.log ?? { maxSize: '10m', maxFiles: 5 };
-    const { scope, openFiles, engineFeatures: features, engineCgroup } = this;
+    const { scope, openFiles, engineFeatures: features } = this;
+    const { engineCgroup } = this.processes;
     return { log, scope, lowestOomScore: this.lowestOomScore, openFiles, features, engineCgroup };
-  }
-
-  /** A search that the engine did not answer is repeated for the next container. */
-  private cgroupFound(): Promise<void> {
-    return (this.findingCgroup ??= this.findCgroup([]));
-  }
-
-  private async findCgroup(seen: readonly InspectedContainer[]): Promise<void> {
-    if (!this.deps.processLimits || !this.isHere || this.engineFeatures.bySystemd) return;
-    try {
-      this.engineCgroup = await findCgroupParent(this.engine, seen, { image: PAUSE_IMAGE, scope: this.scope });
-    } catch (error) {
-      if (error instanceof RuntimeError && error.code === 'ERR_RUNTIME_UNREACHABLE') this.findingCgroup = undefined;
-      this.deps.log.warn("failed to find the engine's cgroup: pods have no common limit of processes", {
-        error: errorText(error),
-      });
-    }
-  }
-
-  private async confine(id: string): Promise<void> {
-    if (!this.deps.processLimits || !this.isHere) return;
-    const seen = await this.inspections.present(id).catch(() => undefined);
-    await this.deps.processLimits.confine(id, seen?.State.Pid ?? 0);
   }
 
   private async withStrictUser(config: ContainerConfig): Promise<ContainerConfig> {
     const image = await this.images.status(config.imageId || config.image);
     if (!image) throw new RuntimeError('ERR_IMAGE_MISSING', `No such image: ${config.image}`);
     return { ...config, user: await this.strictUsers.of({ ...config, imageId: image.id }, image.user) };
-  }
-
-  /** With `userns-remap`, the host would show other IDs than the container has. */
-  private async readUser(id: string): Promise<void> {
-    if (!this.isHere || this.engineFeatures.remapsUsers) return;
-    const seen = await this.inspections.present(id).catch(() => undefined);
-    if (seen?.State.Pid) this.users.set(id, await userOfProcess(seen.State.Pid));
-  }
-
-  /** Docker's API has no field for `memory.oom.group`, so it is written to the container's cgroup. */
-  private async killAsGroup(id: string): Promise<void> {
-    if (!this.isHere || !this.engineFeatures.cgroupV2) return;
-    try {
-      await enableGroupKill(id, (await this.inspections.present(id)).State.Pid);
-    } catch (error) {
-      this.deps.log.warn('failed to set memory.oom.group', { container: id, error: errorText(error) });
-    }
   }
 
   /** Image volumes are mounted by the agent, not by the engine. */
@@ -508,7 +463,7 @@ export class DockerRuntime implements Runtime {
     if (action === 'create') return this.inventory.made(id, podUid);
     if (action === 'destroy') {
       this.inventory.gone(id);
-      this.users.delete(id);
+      this.processes.users.delete(id);
       this.inspections.forget(id);
     } else if (this.containers.isGoing(id)) return undefined;
     else this.inspections.tell(id, action === 'start' ? 'running' : 'exited');

@@ -1,0 +1,148 @@
+/** The rows of `methods.ts` for live volumes: their copies, their points and NFS. */
+import type { NodeMethod } from './method.js';
+import { flag, listOf, matching, number, optional, record, text } from './shapes.js';
+import { BYTES, MIB, name, ON_POOL, USUAL } from './shared-terms.js';
+
+const snapshot = { volume: name, number: matching(/^\d{1,15}\.\d{1,15}$/) };
+
+const POINTS = { callers: 'peers', body: 'json', maxBytes: MIB, deadline: ON_POOL } as const;
+const pointVersion = matching(/^[a-z0-9]{0,12}$/);
+const point = record({ volume: name, atMs: number, cause: text, version: text, bytes: optional(number) });
+
+const COPY = { deadline: ON_POOL, errors: { ERR_VOLUME_REFUSED: 409, ERR_POOL_FULL: 507 } } as const;
+const READS_VOLUME = { verb: 'get', resource: 'volumes', object: 'volume' } as const;
+const NFS = {
+  callers: { verb: 'create', resource: 'mounts', object: 'volume' },
+  parameters: { volume: name },
+  deadline: USUAL,
+} as const;
+const TERM = { term: 'skein-volume-term' } as const;
+
+export const VOLUME_METHODS = {
+  /** Succeeds on a node that knows quiet volume Leases. Earlier releases do not have it. */
+  'volumes.protocol': {
+    callers: 'peers',
+    route: 'GET /skein/v1/volume-protocol',
+    parameters: {},
+    result: {},
+    deadline: USUAL,
+  },
+  /** A peer reads the Leases of all volumes that the calling worker holds, in a majority. */
+  'volumes.prove': {
+    ...COPY,
+    deadline: USUAL,
+    callers: READS_VOLUME,
+    route: 'GET /skein/v1/volume-proofs/{volume}',
+    parameters: { volume: name },
+    result: { json: listOf(record({ volume: name, version: text })) },
+    keepsConnection: true,
+    maxBytes: MIB,
+  },
+  /** Lists the numbers of the complete snapshots of a volume. */
+  'volumes.list': {
+    ...COPY,
+    callers: READS_VOLUME,
+    route: 'GET /skein/v1/volumes/{volume}',
+    parameters: { volume: name },
+    result: { json: listOf(text) },
+  },
+  'volumes.read': {
+    ...COPY,
+    callers: READS_VOLUME,
+    route: 'GET /skein/v1/volumes/{volume}/{number}',
+    parameters: snapshot,
+    result: { stream: BYTES },
+  },
+  /** Sends the volume as it is now, as the only snapshot of `as`. */
+  'volumes.clone': {
+    ...COPY,
+    callers: READS_VOLUME,
+    route: 'GET /skein/v1/volumes/{volume}/as/{as}',
+    parameters: { volume: name, as: matching(/^clone-[\w.-]{1,253}$/) },
+    result: { stream: BYTES },
+  },
+  /** Succeeds when the snapshot is complete and on disk. Those of a `set` count only once its last has arrived. */
+  'volumes.receive': {
+    ...COPY,
+    callers: { verb: 'update', resource: 'volumes', object: 'volume' },
+    route: 'PUT /skein/v1/volumes/{volume}/{number}',
+    parameters: { ...snapshot, set: optional(matching(/^[\w.,@-]{1,10000}$/)) },
+    headers: { set: 'skein-snapshot-set' },
+    body: 'data',
+    result: { status: 204 },
+  },
+
+  // `api/storage/points.ts` describes points. A peer calls the first five for a user.
+  /** Lists the points of volumes, and why some get none. For `copies`, and with `orCopy`, the writer is lost. */
+  'points.list': {
+    ...COPY,
+    ...POINTS,
+    route: 'POST /skein/v1/points/list',
+    parameters: { volumes: listOf(name), withSizes: flag, copies: optional(listOf(name)) },
+    result: {
+      json: record({ points: listOf(point), refusals: listOf(record({ volume: name, why: text })), isShort: flag }),
+    },
+  },
+  /** Takes points of one instant. Returns the volumes whose point has not reached all their copies yet. */
+  'points.take': {
+    ...COPY,
+    ...POINTS,
+    route: 'POST /skein/v1/points/take',
+    parameters: { volumes: listOf(name), atMs: number, cause: matching(/^(update|manual)$/), version: pointVersion },
+    result: { json: listOf(name) },
+  },
+  /** `atMs` names the point that today's data becomes. Returns the volumes whose copies still have today's data. */
+  'points.rewind': {
+    ...COPY,
+    ...POINTS,
+    route: 'POST /skein/v1/points/rewind',
+    parameters: {
+      targets: listOf(record({ volume: name, toMs: number, orCopy: optional(flag) })),
+      atMs: number,
+      version: pointVersion,
+    },
+    result: { json: listOf(name) },
+  },
+  /** Makes the volume `as` from a point. A claim waits for it on this node. */
+  'points.copy': {
+    ...COPY,
+    ...POINTS,
+    route: 'POST /skein/v1/points/copy',
+    parameters: { volume: name, toMs: number, orCopy: optional(flag), as: name, bytes: number },
+    result: { status: 204 },
+  },
+  'points.drop': {
+    ...COPY,
+    ...POINTS,
+    route: 'POST /skein/v1/points/drop',
+    parameters: { volumes: listOf(name) },
+    result: { status: 204 },
+  },
+  /** Lists the names of the points that the node has of a volume. */
+  'points.names': {
+    ...COPY,
+    callers: READS_VOLUME,
+    route: 'GET /skein/v1/volume-points/{volume}',
+    parameters: { volume: name },
+    result: { json: listOf(text) },
+  },
+  /** The data is the difference from a snapshot of the volume that the node has. */
+  'points.receive': {
+    ...COPY,
+    callers: { verb: 'update', resource: 'volumes', object: 'volume' },
+    route: 'PUT /skein/v1/volume-points/{volume}/{point}',
+    parameters: { volume: name, point: name },
+    body: 'data',
+    result: { status: 204 },
+  },
+
+  /** Succeeds once the node serves the volume. The term changes when the volume has moved. */
+  'nfs.prepare': { ...NFS, route: 'POST /skein/v1/nfs/{volume}', result: { headers: TERM } },
+  /** The two bodies are one TCP connection to the volume's NFS server. */
+  'nfs.connect': {
+    ...NFS,
+    route: 'POST /skein/v1/nfs/{volume}/connection',
+    body: 'duplex',
+    result: { stream: BYTES, headers: TERM },
+  },
+} as const satisfies Record<string, NodeMethod>;
