@@ -70,6 +70,7 @@ export function createApi(base: AgentBase, config: AgentConfig, parts: ApiParts)
       : certificates.tls;
   registerMetricsKinds(registry);
   const nodes = new NodeProxy({
+    clock,
     store: replica,
     reads,
     random,

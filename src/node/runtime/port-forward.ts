@@ -22,13 +22,17 @@ export async function connectToPod(clock: Clock, sandbox: Sandbox, port: number,
   return relayInside(clock, sandbox.pid, port, limits);
 }
 
-/** Writes one byte when connected, then relays; a failure is its standard error and exit code 1. */
+/**
+ * Writes one byte when connected, then relays; a failure is its standard error and exit code 1. After SIGTERM it exits
+ * as soon as it has passed all input on.
+ */
 const RELAY = `
 const s = require('net').connect({ host: 'localhost', port: +process.argv[1], allowHalfOpen: true });
 s.on('connect', () => { process.stdout.write('+'); process.stdin.pipe(s); s.pipe(process.stdout); });
 s.on('error', (e) => { process.stderr.write(e.message || e.code || 'failed'); process.exitCode = 1; process.stdin.destroy(); });
 s.on('end', () => process.stdout.end());
 s.on('close', () => process.stdin.destroy());
+process.on('SIGTERM', () => (s.writableFinished ? process.exit() : s.on('finish', () => process.exit())));
 `;
 
 /** Each relay is a Node.js process outside of the pod's memory limit. */
@@ -77,12 +81,12 @@ function firstByte(child: ChildProcessWithoutNullStreams): Promise<string | unde
   });
 }
 
-/** The relay's standard streams as one connection; destroying it kills the relay and is no error. */
+/** The relay's standard streams as one connection; destroying it ends the relay and is no error. */
 class RelayConnection extends Duplex {
   constructor(private readonly child: ChildProcessWithoutNullStreams) {
     super({ allowHalfOpen: true });
     child.stdout.on('data', (chunk: Buffer) => {
-      if (!this.push(chunk)) child.stdout.pause();
+      if (!this.destroyed && !this.push(chunk)) child.stdout.pause();
     });
     child.stdout.on('end', () => this.push(null));
     child.stdout.on('error', () => this.push(null));
@@ -104,7 +108,9 @@ class RelayConnection extends Duplex {
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
-    this.child.kill('SIGKILL');
+    // The end of an upload may still be in the relay.
+    this.child.kill(this.writableFinished ? 'SIGTERM' : 'SIGKILL');
+    this.child.stdout.resume();
     done(error);
   }
 }

@@ -6,8 +6,9 @@
  */
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
-import { pipeline, type Duplex } from 'node:stream';
+import type { Duplex } from 'node:stream';
 import type { ConnectionLimit } from './connection-limit.js';
+import { relayStreams, resetConnection } from './relay.js';
 
 export interface TcpAddress {
   readonly host: string;
@@ -27,15 +28,6 @@ const ignore = () => undefined;
 
 export const dialTcp = ({ host, port }: TcpAddress): Socket =>
   connect({ host, port, ...SOCKET_OPTIONS }).on('error', ignore);
-
-/** Copies both ways, with half-close. A failure of one stream ends both. */
-export function splice(a: Duplex, b: Duplex): void {
-  const abort = (error: Error | null) => {
-    if (error) for (const stream of [a, b]) stream.destroy(error);
-  };
-  pipeline(a, b, abort);
-  pipeline(b, a, abort);
-}
 
 export class TcpForwarder {
   /** The open connections, including those that are still being dialled. */
@@ -59,8 +51,7 @@ export class TcpForwarder {
 
   private async forward(client: Socket): Promise<void> {
     const { limit, dial, onDialError } = this.options;
-    // The two pipelines alone come close to the ten listeners at which Node.js warns.
-    client.setMaxListeners(16).on('error', ignore);
+    client.on('error', ignore);
     if (!limit.admit(client, () => resetConnection(client))) return;
     this.clients.add(client);
     client.once('close', () => this.clients.delete(client));
@@ -70,17 +61,8 @@ export class TcpForwarder {
     } catch (error) {
       onDialError?.(error);
     }
-    // Newer versions of Node.js throw when a pipeline is given a closed stream.
     if (client.destroyed) return void upstream?.on('error', ignore).destroy();
     if (!upstream || upstream.destroyed) return resetConnection(client);
-    // These listeners run before those of `splice`, which would close the client in an orderly way.
-    const onBroken = () => upstream.readableEnded || resetConnection(client);
-    splice(client, upstream.once('error', onBroken).once('close', onBroken));
+    await relayStreams(client, upstream);
   }
-}
-
-export function resetConnection(socket: Socket): void {
-  // A socket that is already shutting down cannot be reset.
-  if (socket.destroyed || socket.writableEnded) socket.destroy();
-  else socket.resetAndDestroy();
 }

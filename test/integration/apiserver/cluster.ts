@@ -147,7 +147,7 @@ export async function startCluster(
       ...(options.seats ? { fairness: new Fairness(clock, { ...DEFAULT_FAIRNESS, seats: options.seats }) } : {}),
       ...(options.spawnFront ? { spawnFront: options.spawnFront } : {}),
       ...(options.dialer
-        ? { nodes: new NodeProxy({ store, reads, random: systemRandom, dialer: options.dialer }) }
+        ? { nodes: new NodeProxy({ clock, store, reads, random: systemRandom, dialer: options.dialer }) }
         : {}),
       ...(resourceMetrics ? { resourceMetrics } : {}),
     },

@@ -126,7 +126,7 @@ export class Aggregation implements Service {
     const sent = passedOn(asked, true);
     try {
       const open = await this.open(api);
-      await tunnelExchange(socket, head, { open: () => open(sent), failure: unreachable });
+      await tunnelExchange(socket, head, { open: () => open(sent), failure: unreachable }, this.deps.clock);
     } catch (error) {
       throw error instanceof Unreachable ? serviceUnavailable(error.message) : error;
     }

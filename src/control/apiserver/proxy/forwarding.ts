@@ -5,8 +5,10 @@
 import type { ClientRequest, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
 import { pipeline, type Duplex } from 'node:stream';
 import { ApiError } from '../../../api/errors.js';
+import type { Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import { traceHeaders } from '../../../base/tracing.js';
+import { relayAndLinger } from '../../../platform/net/relay.js';
 import { bodyOf, hasUnsizedBody, isGone } from '../http/exchange.js';
 import type { ApiRequest, ApiResponse } from '../http/messages.js';
 
@@ -22,8 +24,6 @@ export interface Forwarding {
   /** Changes the answer's headers, and names what its body passes through. */
   readonly adapt?: (answer: IncomingMessage, headers: OutgoingHttpHeaders) => readonly Duplex[];
 }
-
-const MAX_LISTENERS = 30;
 
 /** Headers about one connection (RFC 9110, 7.6.1); HTTP/2 has none of them. */
 const HOP_BY_HOP = [
@@ -109,7 +109,12 @@ export function forwardExchange(request: ApiRequest, response: ApiResponse, forw
 }
 
 /** Resolves when the connection has ended. `head` is what came after the request's head. */
-export function tunnelExchange(socket: Duplex, head: Buffer, { open, failure }: Forwarding): Promise<void> {
+export function tunnelExchange(
+  socket: Duplex,
+  head: Buffer,
+  { open, failure }: Forwarding,
+  clock: Clock,
+): Promise<void> {
   return new Promise<void>((resolve, reject) => {
     const outgoing = open();
     socket.once('close', () => outgoing.destroy());
@@ -117,21 +122,7 @@ export function tunnelExchange(socket: Duplex, head: Buffer, { open, failure }: 
       socket.write(rawHead(answer, 101));
       if (first.length > 0) socket.write(first);
       if (head.length > 0) upstream.write(head);
-      for (const side of [socket, upstream]) side.setMaxListeners(MAX_LISTENERS);
-      // What was on its way when the other side went ends with it.
-      upstream.on('error', () => upstream.destroy());
-      // No pipeline: as soon as the other side had ended, it would destroy this one, with what has not left yet.
-      socket.pipe(upstream);
-      socket.once('end', () => {
-        if (upstream.writableFinished) upstream.destroy();
-        else upstream.once('finish', () => upstream.destroy());
-      });
-      socket.once('close', () => upstream.destroy());
-      pipeline(upstream, socket, () => {
-        socket.destroy();
-        upstream.destroy();
-        resolve();
-      });
+      resolve(relayAndLinger(socket, upstream, clock));
     });
     outgoing.once('response', (answer) => {
       socket.write(rawHead(answer, answer.statusCode ?? 502));

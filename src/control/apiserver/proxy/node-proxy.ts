@@ -4,7 +4,7 @@
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { ApiError, badRequest, methodNotAllowed, notFound } from '../../../api/errors.js';
-import { abortReason } from '../../../base/clock.js';
+import { abortReason, type Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import type { Random } from '../../../base/random.js';
 import { traceHeaders } from '../../../base/tracing.js';
@@ -45,6 +45,7 @@ export interface NodeDialer {
 export interface NodeProxyDeps {
   readonly store: ObjectStore;
   readonly reads: ObjectReads;
+  readonly clock: Clock;
   readonly random: Random;
   readonly dialer: NodeDialer;
   /** Where nodes of other sites are reached; without it, every node at its InternalIP. */
@@ -119,10 +120,11 @@ export class NodeProxy {
   async tunnel(request: ApiRequest, socket: Duplex, head: Buffer, path: ResourcePath, url: URL): Promise<void> {
     const { open, node, ...target } = await this.resolve(path, url);
     const headers = forwardedHeaders(request, true);
-    await tunnelExchange(socket, head, {
+    const forwarding = {
       open: () => open({ ...target, method: request.method ?? 'GET', headers }),
-      failure: (error) => dialFailure(target, node, error),
-    });
+      failure: (error: Error) => dialFailure(target, node, error),
+    };
+    await tunnelExchange(socket, head, forwarding, this.deps.clock);
   }
 
   /** What a kubelet answers to a GET. Rejects for anything but a 200 with JSON within the limits. */

@@ -7,7 +7,7 @@ import { isRecord } from '../../../base/is-record.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Random } from '../../../base/random.js';
 import type { TlsMaterial } from '../../../base/tls.js';
-import { splice } from '../../../platform/net/tcp-forwarder.js';
+import { relayStreams } from '../../../platform/net/relay.js';
 import type { Administration } from './administration.js';
 import { MAX_HEADER_BYTES, parseHeader, refuse, type CallHeader, type Handlers } from './calls.js';
 import { parseDescription, updatedDescription, type Description } from './description.js';
@@ -195,7 +195,7 @@ export class LinkedCluster implements Link {
       const onward = multiplexer.open();
       if (!onward) continue;
       onward.write(encodeMessage(header));
-      return splice(stream, onward);
+      return void relayStreams(stream, onward);
     }
     // No reply: the caller takes every reply for a sign of life of the other cluster.
     stream.destroy();
@@ -304,7 +304,7 @@ export class LinkedCluster implements Link {
         if (header.to === undefined || header.to === nodeName) return this.serve(header, stream);
         const peer = relay.peers().find(({ name }) => name === header.to);
         if (!peer) throw serviceUnavailable(`the peer ${header.to} is not reachable in its cluster`);
-        splice(stream, await relay.open(peer, { clusterId: this.clusterId, direction: 'in', header }));
+        void relayStreams(stream, await relay.open(peer, { clusterId: this.clusterId, direction: 'in', header }));
       });
     } catch (error) {
       if (error instanceof ApiError) refuse(stream, error);

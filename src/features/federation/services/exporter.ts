@@ -8,7 +8,8 @@ import type { Duplex } from 'node:stream';
 import { ApiError, serviceUnavailable } from '../../../api/errors.js';
 import { isRecord } from '../../../base/is-record.js';
 import type { Service } from '../../../base/lifecycle.js';
-import { dialTcp, splice, type TcpAddress } from '../../../platform/net/tcp-forwarder.js';
+import { relayStreams } from '../../../platform/net/relay.js';
+import { dialTcp, type TcpAddress } from '../../../platform/net/tcp-forwarder.js';
 import { candidatesOf, choose, isNodeLoopback } from '../../../node/proxy/endpoints.js';
 import { reachableSlices, type EndpointHosts } from '../../../node/proxy/host-endpoints.js';
 import type { Caller, Link, StreamTaker } from '../links/link.js';
@@ -121,7 +122,7 @@ export class Exporter implements Service {
         if (stream.destroyed || !this.exportFor(target)) return void (socket.destroy(), stream.destroy());
         this.connections.set(stream, target);
         stream.once('close', () => this.connections.delete(stream));
-        splice(stream, socket);
+        void relayStreams(stream, socket);
       };
     }
     throw serviceUnavailable('no endpoint of the Service answers');

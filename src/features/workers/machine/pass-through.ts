@@ -5,7 +5,8 @@
 import type { Socket } from 'node:net';
 import type { Service } from '../../../base/lifecycle.js';
 import { ConnectionLimit } from '../../../platform/net/connection-limit.js';
-import { dialTcp, resetConnection, TcpForwarder, type TcpAddress } from '../../../platform/net/tcp-forwarder.js';
+import { resetConnection } from '../../../platform/net/relay.js';
+import { dialTcp, TcpForwarder, type TcpAddress } from '../../../platform/net/tcp-forwarder.js';
 
 const MAX_CONNECTIONS = 1_024;
 

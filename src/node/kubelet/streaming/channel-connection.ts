@@ -6,6 +6,8 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { RawData, WebSocket } from 'ws';
+import type { Clock } from '../../../base/clock.js';
+import { LINGER_MS } from '../../../platform/net/relay.js';
 import { ownBytes } from './own-bytes.js';
 import { answerPings, webSockets } from '../../../platform/net/web-sockets.js';
 
@@ -13,11 +15,9 @@ import { answerPings, webSockets } from '../../../platform/net/web-sockets.js';
 const OUTPUT_BUFFER = 256 * 1024;
 /** Bytes of one message: what upstream's servers take. */
 export const MAX_MESSAGE = 32 * 1024 * 1024;
-/**
- * How long a client may take to read what is still under way when its connection is closed, in milliseconds. It costs a
- * socket, and a client that is gone ends it at once.
- */
-export const FAREWELL_MS = 600_000;
+/** With a pong after this many bytes, kubectl's deadline of 61 s holds for a reader of a kilobyte a second. */
+const PONG_BYTES = 16 * 1024;
+const PONG_MS = 10_000;
 
 export interface ChannelProtocol {
   readonly name: string;
@@ -32,6 +32,9 @@ export function channelProtocols(...names: readonly string[]): ChannelProtocol[]
 const ZERO = '0'.charCodeAt(0);
 
 export class ChannelConnection {
+  private sendsPongs = false;
+  private bytesSincePong = 0;
+
   constructor(
     readonly client: WebSocket,
     /** Empty when the client requested none. */
@@ -42,10 +45,28 @@ export class ChannelConnection {
     answerPings(client);
   }
 
+  /**
+   * Sends pongs that nobody asked for (RFC 6455, 5.5.3). kubectl gives up when it has read none for a minute, but its
+   * ping may wait behind megabytes of input, and the answer behind megabytes of output.
+   */
+  keepAlive(clock: Clock): void {
+    const { client } = this;
+    this.sendsPongs = true;
+    const cancel = clock.interval(PONG_MS, () => {
+      if (client.readyState === client.OPEN && client.bufferedAmount === 0) client.pong();
+    });
+    client.once('close', cancel);
+  }
+
   /** Resolves when there is room for more data, or when no reader is left. */
   async send(channel: number, data: Uint8Array): Promise<void> {
     const { client } = this;
     if (client.readyState !== client.OPEN) return;
+    this.bytesSincePong += data.length;
+    if (this.sendsPongs && this.bytesSincePong >= PONG_BYTES) {
+      this.bytesSincePong = 0;
+      client.pong();
+    }
     const message = this.text
       ? `${channel}${Buffer.from(data.buffer, data.byteOffset, data.byteLength).toString('base64')}`
       : Buffer.concat([Buffer.from([channel]), data]);
@@ -108,7 +129,7 @@ export function acceptChannels(
     noServer: true,
     autoPong: false,
     maxPayload: MAX_MESSAGE,
-    closeTimeout: FAREWELL_MS,
+    closeTimeout: LINGER_MS,
     handleProtocols: () => chosen?.name ?? false,
   };
   const server = new (webSockets().WebSocketServer)(options);

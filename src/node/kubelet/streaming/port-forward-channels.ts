@@ -4,13 +4,19 @@
  * first. A slow side slows the other down.
  */
 import type { IncomingMessage } from 'node:http';
-import { PassThrough, type Duplex } from 'node:stream';
+import { PassThrough, Writable, type Duplex } from 'node:stream';
+import { callbackify } from 'node:util';
+import type { Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
+import { relayStreams } from '../../../platform/net/relay.js';
 import { acceptChannels, channelProtocols, refuseUpgrade, type ChannelConnection } from './channel-connection.js';
+import { ForwardedClient } from './forwarded-client.js';
 
 const PROTOCOLS = channelProtocols('v4.channel.k8s.io', 'v4.base64.channel.k8s.io');
 /** Ports of one connection. */
 const MAX_PORTS = 64;
+/** The code of a connection that ended without a close frame (RFC 6455, 7.4.1). */
+const BROKEN = 1006;
 
 /** Whether one of these protocols is served; a client that names none gets the first. */
 export const speaksPortChannels = (asked: readonly string[]): boolean =>
@@ -26,24 +32,35 @@ export function portsOf(url: string): number[] | undefined {
 }
 
 /** Serves a connection whose client {@link speaksPortChannels}. */
-export function servePortChannels(request: IncomingMessage, socket: Duplex, head: Buffer, connect: ConnectPort): void {
+export function servePortChannels(
+  request: IncomingMessage,
+  socket: Duplex,
+  head: Buffer,
+  connect: ConnectPort,
+  clock: Clock,
+): void {
   const ports = portsOf(request.url ?? '/');
   if (!ports) {
     refuseUpgrade(socket, 'query parameter "ports" must name 1 to 64 ports');
     return;
   }
-  acceptChannels(request, socket, head, PROTOCOLS, (connection) => serveChannels(connection, ports, connect));
+  acceptChannels(request, socket, head, PROTOCOLS, (connection) => serveChannels(connection, ports, connect, clock));
 }
 
-function serveChannels(connection: ChannelConnection, ports: readonly number[], connect: ConnectPort): void {
-  const targets = ports.map((port, index) => new ForwardedPort(connection, index, port));
+function serveChannels(
+  connection: ChannelConnection,
+  ports: readonly number[],
+  connect: ConnectPort,
+  clock: Clock,
+): void {
+  const targets = ports.map((port, index) => new ForwardedPort(connection, index, port, clock));
   connection.onData((channel, data) => {
     // Only data channels carry something from the client.
     const target = channel % 2 === 0 ? targets[channel / 2] : undefined;
     if (target) connection.pass(data, target.input);
   });
-  connection.client.on('close', () => {
-    for (const target of targets) target.close();
+  connection.client.on('close', (code) => {
+    for (const target of targets) target.close(code === BROKEN);
   });
   for (const target of targets) void target.open(connect);
 }
@@ -51,40 +68,41 @@ function serveChannels(connection: ChannelConnection, ports: readonly number[], 
 class ForwardedPort {
   /** Data from the client, also while the port is being dialled. */
   readonly input = new PassThrough();
-  private target: Duplex | undefined;
+  private readonly client: ForwardedClient;
 
   constructor(
     private readonly connection: ChannelConnection,
     private readonly index: number,
     private readonly port: number,
-  ) {}
+    clock: Clock,
+  ) {
+    const output = new Writable({
+      write: (data: Buffer, _encoding, done) => callbackify(() => connection.send(2 * index, data))(done),
+    });
+    // The protocol cannot end one channel, so the end of any port is the end of all.
+    output.once('finish', () => connection.close());
+    this.client = new ForwardedClient({ input: this.input, output, isHeldUp: () => connection.client.isPaused }, clock);
+    // Input ends only with the connection.
+    this.client.once('end', () => this.client.destroy());
+  }
 
   async open(connect: ConnectPort): Promise<void> {
     const number = Buffer.from([this.port & 0xff, this.port >> 8]);
     void this.connection.send(2 * this.index, number);
     void this.connection.send(2 * this.index + 1, number);
     try {
-      const target = await connect(this.port);
-      // The client may have left meanwhile.
-      if (this.input.destroyed) target.destroy();
-      else await this.relay(target);
+      await relayStreams(this.client, await connect(this.port));
     } catch (error) {
       const text = `error forwarding port ${this.port} to pod: ${errorText(error)}`;
       await this.connection.send(2 * this.index + 1, Buffer.from(text));
+      this.client.destroy();
     }
-    this.connection.close();
   }
 
-  close(): void {
-    this.input.destroy();
-    this.target?.destroy();
-  }
-
-  /** Ends when the program in the pod closes its side. */
-  private async relay(target: Duplex): Promise<void> {
-    this.target = target;
-    this.input.pipe(target);
-    for await (const data of target) await this.connection.send(2 * this.index, data as Buffer);
+  /** What a client sent before it closed in good order still goes to the pod. */
+  close(isBroken: boolean): void {
+    if (isBroken) this.client.destroy();
+    else this.input.end();
   }
 }
 

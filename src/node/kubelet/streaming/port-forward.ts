@@ -5,10 +5,12 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { Cancel, Clock } from '../../../base/clock.js';
+import { LINGER_MS, relayStreams } from '../../../platform/net/relay.js';
 import { answerPings, webSockets } from '../../../platform/net/web-sockets.js';
 import { errorText } from '../../../base/log.js';
 import { servePortChannels, speaksPortChannels, type ConnectPort } from './port-forward-channels.js';
-import { askedProtocols, FAREWELL_MS, MAX_MESSAGE, refuseUpgrade } from './channel-connection.js';
+import { askedProtocols, MAX_MESSAGE, refuseUpgrade } from './channel-connection.js';
+import { ForwardedClient } from './forwarded-client.js';
 import { acceptSpdy, isWebSocket, spdyProtocol } from './remote-command.js';
 import { MAX_STREAMS, serveSpdy } from './spdy/session.js';
 import type { SpdyStream } from './spdy/stream.js';
@@ -38,12 +40,12 @@ export function servePortForward(
 function serveTunnel(request: IncomingMessage, socket: Duplex, head: Buffer, connect: ConnectPort, clock: Clock): void {
   const asked = askedProtocols(request);
   if (!asked.includes(TUNNEL)) {
-    if (speaksPortChannels(asked)) servePortChannels(request, socket, head, connect);
+    if (speaksPortChannels(asked)) servePortChannels(request, socket, head, connect, clock);
     else refuseUpgrade(socket, `unable to upgrade: none of the protocols ${asked.join(', ')} is served`);
     return;
   }
   delete request.headers['sec-websocket-protocol'];
-  const options = { noServer: true, autoPong: false, maxPayload: MAX_MESSAGE, closeTimeout: FAREWELL_MS };
+  const options = { noServer: true, autoPong: false, maxPayload: MAX_MESSAGE, closeTimeout: LINGER_MS };
   const server = new (webSockets().WebSocketServer)(options);
   server.on('headers', (headers) => headers.push(`Sec-WebSocket-Protocol: ${TUNNEL}`));
   server.handleUpgrade(request, socket, head, (client) => {
@@ -67,20 +69,11 @@ function discard(stream: SpdyStream): void {
   stream.input.destroy();
 }
 
-/** Only open streams are remembered, so the session's limit of streams bounds everything here. */
 function servePairs(socket: Duplex, connect: ConnectPort, clock: Clock): void {
   const unpaired = new Map<string, Unpaired>();
-  let dialling = 0;
-  const dial: ConnectPort = async (port) => {
-    // A reset frees a pair's streams at once, but does not end its attempt to connect.
-    if (dialling >= MAX_STREAMS / 2) throw new Error('too many connections are being opened');
-    dialling += 1;
-    try {
-      return await connect(port);
-    } finally {
-      dialling -= 1;
-    }
-  };
+  // A reset frees a pair's streams at once, but not an attempt to connect, nor input that the pod has yet to read.
+  let forwarding = 0;
+  const refuse = () => Promise.reject(new Error('too many connections are being opened'));
   const wait = (key: string, stream: SpdyStream) => {
     const cancel = clock.timer(PARTNER_WAIT_MS, () => discard(stream));
     unpaired.set(key, { stream, cancel });
@@ -100,7 +93,9 @@ function servePairs(socket: Duplex, connect: ConnectPort, clock: Clock): void {
     first.cancel();
     unpaired.delete(key);
     const [data, error] = isData(stream) ? [stream, first.stream] : [first.stream, stream];
-    return void forward(Number(port), { data, error }, dial);
+    const dial = forwarding < MAX_STREAMS / 2 ? connect : refuse;
+    forwarding += 1;
+    return void forward(Number(port), { data, error }, dial, clock).then(() => (forwarding -= 1));
   };
   serveSpdy(socket, onStream, () => undefined);
 }
@@ -109,28 +104,25 @@ async function forward(
   port: number,
   { data, error }: { readonly data: SpdyStream; readonly error: SpdyStream },
   connect: ConnectPort,
+  clock: Clock,
 ): Promise<void> {
-  const { input } = data;
+  let target: Duplex;
   try {
-    const target = await connect(port);
-    // The client has reset the stream meanwhile.
-    if (data.destroyed) target.destroy();
-    const close = () => {
-      if (!data.writableEnded) data.end();
-      if (!error.writableEnded) error.end();
-    };
-    target.on('error', close);
-    target.on('close', close);
-    // Unread input would block all streams of the session.
-    target.on('close', () => input.destroy());
-    target.on('end', close);
-    data.on('close', () => target.destroy());
-    data.on('error', () => target.destroy());
-    input.pipe(target);
-    target.pipe(data, { end: false });
+    target = await connect(port);
   } catch (cause) {
-    input.destroy();
+    data.input.destroy();
     error.end(`error forwarding port ${port} to pod: ${errorText(cause)}`);
     data.end();
+    return;
   }
+  // The client has reset the stream meanwhile.
+  if (data.destroyed) return void target.destroy();
+  const client = new ForwardedClient({ input: data.input, output: data, isHeldUp: () => data.isHeldUp }, clock);
+  data.once('finish', () => error.end());
+  data.once('close', () => {
+    error.end();
+    // kubectl resets a stream whose end it has read. What it had sent until then still goes to the pod.
+    if (!data.writableEnded) client.destroy();
+  });
+  await relayStreams(client, target);
 }

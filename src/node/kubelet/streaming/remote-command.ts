@@ -62,7 +62,7 @@ export function serveRemoteCommand(
   run: RemoteRun,
   clock: Clock,
 ): void {
-  if (isWebSocket(request)) serveOnWebSocket(request, socket, head, options, run);
+  if (isWebSocket(request)) serveOnWebSocket(request, socket, head, options, run, clock);
   else serveOnSpdy(request, socket, head, options, run, clock);
 }
 
@@ -154,7 +154,8 @@ function serveOnSpdy(
   const late = clock.timer(STREAM_WAIT_MS, () => socket.destroy());
   const begin = async () => {
     late();
-    const [stdin, resize] = [streams.get('stdin'), streams.get('resize')];
+    const stdin = streams.get('stdin');
+    const resize = streams.get('resize');
     const result = await settle(run, {
       stdin: stdin?.input,
       onStdout: (data) => write(streams.get('stdout'), data),
@@ -215,8 +216,11 @@ function serveOnWebSocket(
   head: Buffer,
   options: RemoteOptions,
   run: RemoteRun,
+  clock: Clock,
 ): void {
   acceptChannels(request, socket, head, WS_PROTOCOLS, (connection) => {
+    // client-go speaks no other version over WebSocket.
+    if (connection.protocol === 'v5.channel.k8s.io') connection.keepAlive(clock);
     // Some clients wait for a first message. client-go does not, and prints an error if one arrives before it has set
     // up its streams.
     if (!isClientGo(request, connection))

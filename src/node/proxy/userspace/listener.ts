@@ -5,7 +5,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Clock, Cancel } from '../../../base/clock.js';
 import { isPort } from '../../../base/ip-address.js';
 import type { ConnectionLimit } from '../../../platform/net/connection-limit.js';
-import { resetConnection } from '../../../platform/net/tcp-forwarder.js';
+import { relayStreams, resetConnection } from '../../../platform/net/relay.js';
 import type { EndpointState } from '../model.js';
 
 export interface ListenerDeps {
@@ -39,21 +39,11 @@ export async function listenTcp(address: string, port: number, deps: ListenerDep
     if (client.destroyed) return;
     const upstream = connect({ host: target.ip, port: target.port, allowHalfOpen: true });
     sockets.add(upstream);
-    // Whoever fails resets the other; one that ended properly leaves the other to send what it still holds.
-    upstream.on('error', () => client.resetAndDestroy());
-    for (const [socket, other] of [
-      [client, upstream],
-      [upstream, client],
-    ] as const) {
-      open.add(socket);
-      socket.on('close', () => {
-        open.delete(socket);
-        if (!socket.readableEnded || !socket.writableFinished) other.destroy();
-        if (sockets.delete(socket) && sockets.size === 0) deps.limit.release(place);
-      });
-    }
-    client.pipe(upstream);
-    upstream.pipe(client);
+    for (const socket of sockets) open.add(socket);
+    void relayStreams(client, upstream).then(() => {
+      for (const socket of sockets) open.delete(socket);
+      deps.limit.release(place);
+    });
   });
   server.listen({ host: address, port });
   await once(server, 'listening');

@@ -29,6 +29,7 @@ describe('the HTTP surface', () => {
     parts = await setUp();
     const { store, reads } = parts;
     const nodes = new NodeProxy({
+      clock: systemClock,
       store,
       reads,
       random: seededRandom(2),

@@ -104,7 +104,13 @@ describe('the proxy to pods and services', () => {
     const list = (of: GroupResource, namespace?: string) =>
       of.resource === 'endpointslices' ? slices : store.list(of, namespace);
     const withSlices = Object.create(store, { list: { value: list } }) as typeof store;
-    const nodes = new NodeProxy({ store: withSlices, reads, random: seededRandom(3), dialer: { request } });
+    const nodes = new NodeProxy({
+      clock: systemClock,
+      store: withSlices,
+      reads,
+      random: seededRandom(3),
+      dialer: { request },
+    });
     server = new ApiServer(
       {
         store,

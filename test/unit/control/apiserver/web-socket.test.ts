@@ -42,7 +42,7 @@ describe('the API for browsers', () => {
         clock: systemClock,
         random: seededRandom(1),
         log: silentLogger,
-        nodes: new NodeProxy({ store, reads, random: seededRandom(2), dialer: { request } }),
+        nodes: new NodeProxy({ clock: systemClock, store, reads, random: seededRandom(2), dialer: { request } }),
       },
       { port: 0, host: '127.0.0.1', corsAllowedOrigins: ['^https://ui\\.example\\.org$'] },
     );

@@ -142,6 +142,7 @@ class Session implements SpdySession {
     const stream = new SpdyStream(headers, {
       send: (data, last, done) => this.sendData(id, data, last, done),
       onBacklog: (difference) => this.addBacklog(difference),
+      isHeldUp: () => this.backlog > MAX_BACKLOG_BYTES,
       onClose: (finished) => {
         this.headerMemory -= memory;
         if (this.streams.delete(id) && !finished) this.sendControl(FrameType.reset, words(id, ResetStatus.cancel));

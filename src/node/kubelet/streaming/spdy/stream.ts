@@ -9,6 +9,8 @@ export interface StreamSession {
   send(data: Buffer, fin: boolean, done: () => void): void;
   /** The number of bytes that wait for this stream's reader, beyond its own buffer, has changed. */
   onBacklog(difference: number): void;
+  /** Whether the socket is not being read, because readers are behind. */
+  isHeldUp(): boolean;
   /** `finished`: both sides ended it in good order. */
   onClose(finished: boolean): void;
 }
@@ -35,6 +37,10 @@ export class SpdyStream extends Writable {
     this.on('error', () => undefined).on('finish', () => this.closeIfFinished());
   }
 
+  get isHeldUp(): boolean {
+    return this.link.isHeldUp();
+  }
+
   /** The session calls this with data from the client. */
   receive(data: Buffer, fin: boolean): void {
     if (this.inputEnded) return;
@@ -58,9 +64,11 @@ export class SpdyStream extends Writable {
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     this.link.onClose(this.inputEnded && this.writableFinished);
     this.endInput();
-    // What is unread stays readable, but a closed stream must not hold up the others.
-    this.link.onBacklog(-this.backlog);
-    this.backlog = 0;
+    // What is unread stays readable, but a stream that was cut off must not hold up the others.
+    if (!this.writableEnded) {
+      this.link.onBacklog(-this.backlog);
+      this.backlog = 0;
+    }
     done(error);
   }
 

@@ -1,0 +1,77 @@
+/**
+ * The client's end of one forwarded connection, as a stream that a relay can join to the pod's.
+ *
+ * Clients of port-forward know no half-close from the pod: they take it for the end, and stop sending. A half-close
+ * cannot be told from a close either. So while an upload may be under way, the pod's end is held back until the client
+ * has ended too, or has been silent for a while.
+ */
+import { Duplex, type Readable, type Writable } from 'node:stream';
+import type { Cancel, Clock } from '../../../base/clock.js';
+
+/** An upload is over after this long without a byte, in milliseconds. */
+export const SILENCE_MS = 2_000;
+/** A pod that closes after it has answered fewer bytes than this has served a request, and nobody has to wait. */
+const REQUEST_BYTES = 64 * 1024;
+
+export interface ClientStreams {
+  readonly input: Readable;
+  /** It is ended in any case: the protocol has no reset that spares the client's other connections. */
+  readonly output: Writable;
+  /** Whether the connection is not being read because of another stream, so that silence means nothing. */
+  readonly isHeldUp: () => boolean;
+}
+
+export class ForwardedClient extends Duplex {
+  private receivedBytes = 0;
+  private isAnswered = false;
+  private stopWaiting: Cancel | undefined;
+
+  constructor(
+    private readonly streams: ClientStreams,
+    private readonly clock: Clock,
+  ) {
+    super();
+    const { input } = streams;
+    input.on('end', () => this.push(null));
+    input.on('data', (data: Buffer) => {
+      this.receivedBytes += data.length;
+      if (!this.push(data)) input.pause();
+    });
+  }
+
+  override _read(): void {
+    this.streams.input.resume();
+  }
+
+  override _write(data: Buffer, _encoding: string, done: () => void): void {
+    this.isAnswered ||= this.receivedBytes > 0;
+    const { output } = this.streams;
+    if (output.write(data)) done();
+    else output.once('drain', done);
+  }
+
+  override _final(done: () => void): void {
+    const { input, output, isHeldUp } = this.streams;
+    const end = () => {
+      this.stopWaiting?.();
+      input.off('end', end);
+      output.end();
+      done();
+    };
+    if (input.readableEnded || (this.isAnswered && this.receivedBytes < REQUEST_BYTES)) return end();
+    input.once('end', end);
+    let seenBytes = this.receivedBytes;
+    this.stopWaiting = this.clock.interval(SILENCE_MS, () => {
+      if (seenBytes === this.receivedBytes && !input.isPaused() && !isHeldUp()) end();
+      seenBytes = this.receivedBytes;
+    });
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.stopWaiting?.();
+    // Unread input would block all streams of the connection.
+    this.streams.input.destroy();
+    this.streams.output.end();
+    done(error);
+  }
+}
