@@ -62,6 +62,10 @@ const besides = {
   name: 'files-of-packages',
   setup({ onLoad, onResolve }) {
     onLoad({ filter: /classic-level\/binding\.js$/ }, () => ({ contents: BESIDE['classic-level/binding.js'] }));
+    // It needs a polyfill that it does not import, and esbuild keeps no order among chunks that do not import each other.
+    onLoad({ filter: /tsyringe\/dist\/cjs\/index\.js$/ }, ({ path }) => ({
+      contents: `'use strict';require('reflect-metadata');${readFileSync(path, 'utf8')}`,
+    }));
     // dockerode's sessions with BuildKit, which skein never opens: less to read for all that does not speak gRPC itself.
     onResolve({ filter: /^@grpc\/(grpc-js|proto-loader)$/ }, ({ path, kind }) =>
       path.endsWith('proto-loader') || kind !== 'entry-point' ? { path: 'grpc', namespace: 'empty' } : undefined,

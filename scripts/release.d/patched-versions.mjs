@@ -7,8 +7,8 @@ const PACKAGES = {
   '@automerge/automerge': '3.5.0',
   // src/p2p/libp2p/batched-sends.ts replaces `sendData` and `sendWindowUpdate` of their streams.
   '@libp2p/noise': '17.0.3',
-  '@libp2p/tcp': '11.0.28',
-  '@libp2p/utils': '7.4.1',
+  '@libp2p/tcp': '11.0.30',
+  '@libp2p/utils': '7.4.9',
   '@libp2p/yamux': '8.0.3',
 };
 /** src/platform/host/frugal-memory.ts sets V8 flags for a witness; they change between major versions. */

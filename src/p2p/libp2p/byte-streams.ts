@@ -53,20 +53,9 @@ export class ByteStreams {
 /** Errors destroy the stream but never end the process: they can come before anybody listens. */
 export function duplexOf(stream: Stream): Duplex {
   let onDrain: (() => void) | undefined;
-  let isFull = false;
-  let isResuming = false;
-  const pauseIfFull = () => {
-    if (isFull && !isResuming && stream.readStatus === 'readable') stream.pause();
-  };
   const duplex = new Duplex({
     read() {
-      isFull = false;
-      if (stream.readStatus !== 'paused') return;
-      // After a pause during `resume`, yamux would keep granting windows until its buffer overflows.
-      isResuming = true;
-      stream.resume();
-      isResuming = false;
-      pauseIfFull();
+      if (stream.readStatus === 'paused') stream.resume();
     },
     write(chunk: Buffer, _encoding, done) {
       try {
@@ -86,8 +75,7 @@ export function duplexOf(stream: Stream): Duplex {
   });
   duplex.on('error', () => undefined);
   stream.addEventListener('message', ({ data }) => {
-    isFull = !duplex.push(data.subarray());
-    pauseIfFull();
+    if (!duplex.push(data.subarray()) && stream.readStatus === 'readable') stream.pause();
   });
   const takeNextWrite = () => {
     if (stream.writeBufferLength > MAX_QUEUED_BYTES) return;
