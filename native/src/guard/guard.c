@@ -26,6 +26,8 @@
  *   thaw      ETIME if the freeze had ended, and ESTALE if a container has started meanwhile. TEXT has the handles
  *   snapshot  freezes, takes snapshots of the pairs of source and target in PATH..., and answers like `thaw`
  *
+ * states.h has the states of a subject, and the table of their transitions.
+ *
  * Uses no C library. Built by native/build.
  */
 #define _GNU_SOURCE
@@ -47,260 +49,18 @@
 #include "../system.h"
 #include "files.h"
 #include "search.h"
+#include "states.h"
 #include "writers.h"
 #include "jobs.h"
+#include "tasks.h"
+#include "fence.h"
 
-/* Times are in milliseconds. */
-#define ROUND 1000
-/* A renewal is late by then, so the writers are looked for ahead of the deadline. */
-#define READY_BEFORE 2000
-/* A system call that is under way gets this long to end before its volume turns read-only. */
-#define FREEZING 1000
 #define WRITE_BACK_LIMIT 60000
-#define ABANDONED 60000
 /* An agent of an earlier release starts a watcher only every 10 s. */
 #define LINGER 30000
-#define NEVER (1L << 62)
-#define BY_SPARE (-1)
 
-enum kind { WATCH, SETTLE, SEALING, INSTANT };
-enum phase { NEW, WRITING_BACK, FREEZING_WRITERS, FROZEN };
-
-/* A subject that has files, or a request that is under way. */
-struct task {
-  struct task *next;
-  enum kind kind;
-  enum phase phase;
-  /* The request that waits for an answer, and until when. */
-  long id, answer_by;
-  long step_at, since;
-  /* The process that does `job`. When it has ended, the next step finds `finished` and `result`. */
-  long worker, result;
-  enum work finished;
-  int is_ready, is_killing, is_over;
-  /* Its job could not start. It makes a step when the job in its way has ended. */
-  int is_queued;
-  /* The parts of `job.text`. */
-  long number;
-  int has_subvolume, has_pairs;
-  struct ready ready;
-  struct job job;
-};
-
-static struct task *tasks;
-static char pattern[TEXT], text[TEXT];
-static long uptime_file, children, locks[3], spare, spare_socket = -1;
-static struct job *spare_job;
-static int is_served, is_spare_busy;
-
-/* The clock of the guard's own timers. */
-static long now(void) {
-  struct timespec time;
-  call(SYS_clock_gettime, CLOCK_MONOTONIC, (long)&time);
-  return time.tv_sec * 1000 + time.tv_nsec / 1000000;
-}
-
-/* The clock of deadlines, as the agent reads it. If it cannot be read, every deadline has passed. */
-static long uptime(void) {
-  char line[64], *rest = line;
-  if (read_text(uptime_file, line, sizeof line) <= 0) return NEVER;
-  long seconds = number_in(cut(&rest, '.'));
-  return seconds * 1000 + number_in(rest) * 10;
-}
-
-static void pause_for(long ms) {
-  struct timespec time = {ms / 1000, ms % 1000 * 1000000};
-  call(SYS_nanosleep, (long)&time);
-}
-
-/* Pages are locked when they are first used, which for a subject is before its deadline. */
-static void *allocate(long size, long flags) {
-  long address = map_memory(size, PROT_READ | PROT_WRITE, flags | MAP_ANONYMOUS);
-  if (address < 0) return 0;
-  call(SYS_madvise, address, size, MADV_NOHUGEPAGE);
-  call(SYS_mlock2, address, size, MLOCK_ONFAULT);
-  return (void *)address;
-}
-
-/* Copies the task's pattern to `pattern`, and notes what else its text has. */
-static void parse(struct task *task) {
-  char *rest = text;
-  put(text, task->job.text);
-  task->number = number_in(cut(&rest, '\n'));
-  put(pattern, cut(&rest, '\n'));
-  task->has_subvolume = *cut(&rest, '\n') != 0;
-  task->has_pairs = *rest != 0;
-}
-
-static struct task *add_task(enum kind kind, const char *name) {
-  struct task *task = allocate(sizeof *task, MAP_PRIVATE);
-  if (!task) return 0;
-  task->kind = kind, task->next = tasks, task->answer_by = NEVER;
-  put(task->job.name, name);
-  return tasks = task;
-}
-
-static struct task *find_task(enum kind kind, const char *name) {
-  struct task *task = tasks;
-  while (task && (task->kind != kind || task->is_over || !same(task->job.name, name))) task = task->next;
-  return task;
-}
-
-static void hang_up(void) {
-  if (is_served) call(SYS_shutdown, 0, SHUT_RDWR), call(SYS_shutdown, 1, SHUT_RDWR);
-  is_served = 0;
-}
-
-/* An agent that does not read its answers is not waited for. */
-static void answer(long id, long result, const char *details) {
-  static char line[sizeof listing + 64];
-  if (!id || !is_served) return;
-  char *from = put(put_number(put(put_number(line, id), " "), -result), " "), *end = put(from, details);
-  for (; from < end; from++)
-    if (*from == '\n') *from = ' ';
-  *end++ = '\n';
-  if (call(SYS_write, 1, (long)line, end - line) != end - line) hang_up();
-}
-
-/* A subject that has files remains watched. */
-static void finish(struct task *task, long result, const char *details) {
-  answer(task->id, result, details);
-  task->id = 0, task->answer_by = NEVER, task->is_over = task->kind != WATCH;
-}
-
-static void step_in(struct task *task, long ms) { task->step_at = now() + ms; }
-
-static int has_worker(const char *name) {
-  for (struct task *task = tasks; task; task = task->next)
-    if (task->worker && same(task->job.name, name)) return 1;
-  return 0;
-}
-
-/* A child must keep neither the agent's connection nor the locks. */
-static void close_inherited(void) {
-  call(SYS_dup3, 2, 0, 0), call(SYS_dup3, 2, 1, 0), close_file(spare_socket);
-  for (int i = 0; i < 3; i++) close_file(locks[i] ? locks[i] : -1), locks[i] = 0;
-}
-
-/* A subject has one job at a time. A step can search all processes, so a task does not poll for a job that may hang. */
-static void start_job(struct task *task, enum work work) {
-  if (task->worker) return;
-  if ((task->is_queued = has_worker(task->job.name))) return;
-  task->job.work = work;
-  long child = fork_process();
-  if (child == 0) {
-    /* A file server may be gone. Waiting for a local disk cannot be interrupted. */
-    struct itimerval limit = {{0, 0}, {work == UNSEAL ? 30 : work <= SEAL && !task->has_subvolume ? 4 : 0, 0}};
-    close_inherited();
-    call(SYS_setitimer, ITIMER_REAL, (long)&limit);
-    leave(run_job(&task->job));
-  }
-  if (child < 0) {
-    if ((task->is_queued = is_spare_busy)) return;
-    step_in(task, 100);
-    if (spare <= 0) return;
-    spare_job->work = work;
-    put(spare_job->name, task->job.name), put(spare_job->text, task->job.text);
-    if (call(SYS_write, spare_socket, (long)"!", 1) != 1) return;
-    is_spare_busy = 1;
-  }
-  task->worker = child < 0 ? BY_SPARE : child;
-  step_in(task, ROUND);
-}
-
-/* Reads a subject's file. If that fails, the task keeps what it had. */
-static int load(struct task *task, const char *suffix) {
-  long length = read_file(AT_FDCWD, file_of(task->job.name, suffix), text, sizeof text);
-  if (length > 0) put(task->job.text, text);
-  parse(task);
-  return length != -ENOENT && *pattern;
-}
-
-static void forget(const char *name) {
-  drop(name, ".lapsed"), drop(name, ".hold");
-}
-
-static long release(const char *name) {
-  if (has(name, ".paused")) return -EBUSY;
-  forget(name), drop(name, ".frozen"), drop(name, ".ended");
-  if (!has_worker(name)) drop(name, ".lock"), drop(name, "@instant.lock");
-  for (struct task *task = tasks; task; task = task->next)
-    if (task->kind <= SETTLE && same(task->job.name, name)) finish(task, 0, ""), task->is_over = 1;
-  return 0;
-}
-
-/* Returns whether no user is left. */
-static int fence_by_killing(struct task *task, long overdue) {
-  if (kill_users(pattern) != 0) return step_in(task, 100), 0;
-  if (overdue >= ABANDONED && !task->worker) forget(subject);
-  return 1;
-}
-
-static void fence(struct task *task, long overdue) {
-  if (after(pattern, "cgroup ")) {
-    if (fence_by_killing(task, overdue)) finish(task, 0, "");
-    return;
-  }
-  if (!has(subject, ".lapsed") && !task->is_killing) {
-    enum outcome outcome = AGAIN;
-    if (task->since) read_listing(subject, ".paused");
-    else freeze_ready(&task->ready);
-    int is_still = task->since && (now() - task->since >= FREEZING || !each_listed(is_freezing));
-    if (is_still || !task->since) outcome = freeze_users(pattern, 0);
-    if (!task->since) task->since = now();
-    if (outcome != FAILED && !(is_still && outcome == DONE)) return step_in(task, is_still ? 100 : 3);
-    if (is_released()) return step_in(task, 0);
-    if (write_file(file_of(subject, ".lapsed"), O_CREAT | O_TRUNC, task->job.text) < 0 || outcome == FAILED) task->is_killing = 1;
-  } else if (!task->is_killing && !task->finished) {
-    long found = kill_latecomers(pattern);
-    /* On shared storage, the file locks of a frozen writer would block the next one for ever. */
-    task->is_killing = each_listed(freeze_cgroup) || (overdue >= ABANDONED && (!task->has_subvolume || found == 0));
-  }
-  if (task->is_killing) {
-    /* The volume is sealed before the subject is forgotten. */
-    if (!fence_by_killing(task, task->finished ? overdue : 0)) return;
-    if (task->finished) drop(subject, ".paused");
-  }
-  if (task->finished == SEAL_IF_FENCED) finish(task, 0, "");
-  else start_job(task, SEAL_IF_FENCED);
-}
-
-static void resume(struct task *task, int is_held) {
-  task->since = task->is_killing = 0;
-  int is_marked = has(subject, ".lapsed") || has(subject, ".paused") || has(subject, ".thawing");
-  /* Mounts whose writers were killed stay read-only until an agent sets a new deadline. */
-  is_marked |= task->kind != WATCH && has(subject, ".frozen");
-  if (task->kind == WATCH && !is_marked) return (void)(task->is_over = !is_held);
-  if (!is_marked && !task->has_subvolume) return finish(task, 0, "");
-  if (task->finished != UNSEAL) return start_job(task, UNSEAL);
-  if (task->result < 0) return finish(task, task->result, "");
-  cause = has(subject, ".lapsed") ? ".lapsed" : ".frozen";
-  if (!is_released()) kill_latecomers(pattern);
-  /* The search may have taken until the next deadline. */
-  if (is_held && uptime() >= task->number * 1000) return step_in(task, 0);
-  drop(subject, ".frozen"), drop(subject, ".lapsed");
-  thaw_users();
-  finish(task, 0, "");
-}
-
-/* Whether the directory was unmounted or removed, as by `skein reset`. No agent will ever release what it holds. */
-static int is_detached(void) { return call(SYS_getcwd, (long)text, PATH) < 0 || *text != '/'; }
-
-static void ignore(const char *pid, const char *handle) {}
-
-static void settle(struct task *task) {
-  if (find_task(INSTANT, subject)) return;
-  int is_held = load(task, ".hold");
-  if (!is_held && task->kind == WATCH) load(task, ".lapsed");
-  if (is_detached() && each_user(pattern, ignore) == 0) return thaw_users(), (void)release(subject);
-  long left = is_held ? task->number * 1000 - uptime() : NEVER;
-  cause = ".hold";
-  if (left <= 0) return fence(task, -left);
-  if (left > READY_BEFORE) close_ready(&task->ready), task->is_ready = 0;
-  if (left < ROUND) step_in(task, left);
-  if (left <= READY_BEFORE && task->kind == WATCH && !task->is_ready++) open_ready(&task->ready, pattern);
-  resume(task, is_held);
-}
+/* Becomes readable when a child has ended. */
+static long children;
 
 /* What was done during a freeze is void if a container has started meanwhile. */
 static void end_instant(struct task *task, long result) {
@@ -324,8 +84,8 @@ static void step_instant(struct task *task) {
   }
   if (task->phase == FREEZING_WRITERS) {
     read_listing(subject, ".paused");
-    if (now() - task->since < FREEZING && each_listed(is_freezing)) return step_in(task, 1);
-    task->phase = FROZEN;
+    if (now() - task->since < SYSTEM_CALL_LIMIT && each_listed(is_freezing)) return step_in(task, 1);
+    task->phase = WRITERS_FROZEN;
     if (!task->has_pairs) answer(task->id, 0, ""), task->id = 0, step_in(task, 0);
   }
   if (task->finished == SNAPSHOT) end_instant(task, task->result);
@@ -337,7 +97,7 @@ static void step(struct task *task) {
   step_in(task, ROUND);
   if (task->is_over) return;
   if (task->kind == INSTANT) step_instant(task);
-  else if (task->kind != SEALING) settle(task);
+  else if (task->kind != SEAL_NOW) settle(task);
   else if (task->finished) finish(task, task->result, "");
   else parse(task), start_job(task, SEAL);
   task->finished = NO_WORK;
@@ -364,7 +124,8 @@ static struct task *watch(const char *name) {
 
 static void take_request(char *line) {
   long id = number_in(cut(&line, '\t'));
-  char *verb = cut(&line, '\t'), *name = cut(&line, '\t');
+  char *verb = cut(&line, '\t');
+  char *name = cut(&line, '\t');
   if (same(verb, "ping")) return answer(id, 0, "");
   if (!*name || length_of(name) >= NAME) return answer(id, -EINVAL, "");
   subject = name, cause = 0;
@@ -377,7 +138,7 @@ static void take_request(char *line) {
   }
   struct task *task = find_task(INSTANT, name);
   if (same(verb, "thaw")) return task && !task->id ? (task->id = id, end_instant(task, 0)) : answer(id, -ETIME, "");
-  enum kind kind = same(verb, "settle") ? SETTLE : same(verb, "seal") ? SEALING : INSTANT;
+  enum kind kind = same(verb, "settle") ? SETTLE : same(verb, "seal") ? SEAL_NOW : INSTANT;
   if (kind == INSTANT && !same(verb, "freeze") && !same(verb, "snapshot")) return answer(id, -EINVAL, "");
   if (task || (kind == INSTANT && has_worker(name))) return answer(id, -EBUSY, "");
   /* Requests that have timed out must not pile up behind a disk that hangs. The watch, or this request, continues their work. */
@@ -404,7 +165,8 @@ static void freeze_all_ready(void) {
 /* Makes the steps that are due, and returns the time of the next one. */
 static long step_all(void) {
   long next = NEVER;
-  for (struct task **link = &tasks, *task; (task = *link);) {
+  for (struct task **link = &tasks; *link;) {
+    struct task *task = *link;
     if (now() >= task->step_at) freeze_all_ready(), step(task);
     if (now() >= task->answer_by) answer(task->id, -ETIME, ""), task->id = 0, task->answer_by = NEVER;
     if (task->is_over && !task->worker) {
@@ -423,7 +185,8 @@ static long step_all(void) {
 static void read_requests(void) {
   static char input[TEXT];
   static long length;
-  long got = call(SYS_read, 0, (long)(input + length), sizeof input - length), from = 0;
+  long got = call(SYS_read, 0, (long)(input + length), sizeof input - length);
+  long from = 0;
   if (got == -EAGAIN || got == -EINTR) return;
   if (got <= 0) return hang_up();
   length += got;
@@ -520,7 +283,9 @@ static void wait_until(long time) {
 }
 
 static void run(void) {
-  for (long look_at = 0, busy_at = now();;) {
+  long look_at = 0;
+  long busy_at = now();
+  for (;;) {
     if (now() >= look_at) watch_all(), look_at = now() + ROUND;
     long next = step_all();
     if (tasks || is_served) busy_at = now();

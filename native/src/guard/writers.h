@@ -6,9 +6,11 @@ static char listing[65536];
 static long listed;
 
 /* The subject that is being worked on, and the suffix of the file that calls for that work, if there is one. */
-static const char *subject, *cause;
+static const char *subject;
+static const char *cause;
 /* How many handles the current search has added or killed, and whether one could not be listed. */
-static int changes, is_unlisted;
+static int changes;
+static int is_unlisted;
 
 /*
  * An agent of an earlier release gives up a subject by removing its files. The pattern may then match another volume, because the kernel
@@ -115,14 +117,13 @@ static void freeze_ready(struct ready *ready) {
   if (!ready->count || is_released()) return close_ready(ready);
   read_listing(subject, ".paused");
   for (int i = 0; i < ready->count; i++) {
-    const char *handle = ready->cgroups[i].handle, *word = freezing_word(handle);
+    const char *handle = ready->cgroups[i].handle;
+    const char *word = freezing_word(handle);
     is_unlisted = 0, list(0, handle);
     if (!is_unlisted) call(SYS_write, ready->cgroups[i].file, (long)word, length_of(word));
   }
   close_ready(ready);
 }
-
-enum outcome { FAILED, AGAIN, DONE };
 
 /*
  * Freezes until a search finds no new user. Fails if one cannot be listed, because nothing would thaw it. With `is_brief`, only a process
