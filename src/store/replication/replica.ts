@@ -4,8 +4,8 @@
  *
  * Its parts: `election-state.ts` (which mode it is in), `election.ts` (how a group gets its sequencer), `follower.ts`
  * (applying what the sequencer orders), `leader.ts` (being the sequencer), `requests.ts` (what this peer asks of it),
- * `message-router.ts` (which of them gets a message). This one puts them together, and carries them through start,
- * failure and stop.
+ * `message-router.ts` (which of them gets a message), `disk-health.ts` (whether its disk lets it take part). This one
+ * puts them together, and carries them through start, failure and stop.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
@@ -28,13 +28,12 @@ import type { StoreUsage } from '../store-usage.js';
 import { ElectionState, type ReplicaMode } from './election-state.js';
 import { conflictsIn, type MergeConflict, type MergeReport } from './conflict-log.js';
 import type { PeerNetwork, ReplicaContext, ReplicaOptions } from './context.js';
-import { BLOCKING_MS, DiskStall, HUNG_MS } from './disk-stall.js';
+import { DiskHealth, type DiskTrouble } from './disk-health.js';
 import { Election } from './election.js';
 import { Follower } from './follower.js';
 import { Leader } from './leader.js';
 import { encodeMessage, formatFor } from './messages.js';
 import { REGISTRY_OBJECT, type PeerRegistry, type MajorityStanding } from './peer-registry.js';
-import { canAcknowledgeWithout, holdsMajority } from './quorum.js';
 import { MessageRouter } from './message-router.js';
 import { ReplicaState, type StateLimits } from './replica-state.js';
 import { Requests } from './requests.js';
@@ -43,7 +42,7 @@ import { ReplicaStorage } from './storage.js';
 import type { View } from './view.js';
 import { WitnessOffers } from './witness-offers.js';
 
-export type { ReplicaMode };
+export type { DiskTrouble, ReplicaMode };
 
 export interface ReplicaDeps {
   readonly clock: Clock;
@@ -69,9 +68,6 @@ export interface ReplicaSettings extends ReplicaOptions, StateLimits {
   /** An empty replica may found the state; false for one that joins a cluster. */
   readonly mayFound: boolean;
 }
-
-/** A `slow` peer only gives up its roles. With any other trouble it takes no part. */
-export type DiskTrouble = 'slow' | 'hung' | 'full' | 'failed';
 
 export interface ReplicaListener {
   /** The view changed; undefined while there is no sequencer. */
@@ -109,11 +105,7 @@ export class Replica implements Service, ObjectStore {
   private endPace = () => {};
   /** When peers last came or went; monotonic milliseconds. */
   private shakenMs = -Infinity;
-  /** Set while the disk is full. */
-  private noRoom: Error | undefined;
-  private readonly stall = new DiskStall();
-  private isHung = false;
-  private trouble: DiskTrouble | undefined;
+  private readonly diskHealth: DiskHealth;
   private damage: StoreDamage | undefined;
 
   constructor(
@@ -125,6 +117,11 @@ export class Replica implements Service, ObjectStore {
     const formats = deps.formats ?? FORMATS;
     this.storage = new ReplicaStorage(deps.disk, settings.fsync, formats);
     this.state = new ReplicaState({ ...deps, storage: this.storage, stamps }, settings);
+    this.diskHealth = new DiskHealth(deps, settings.ack, {
+      voters: () => this.view?.voters ?? [],
+      registry: () => this.registry,
+      onTrouble: (trouble) => this.notifyDiskTrouble(trouble),
+    });
     const context: ReplicaContext = {
       ...deps,
       self: network.self,
@@ -140,11 +137,11 @@ export class Replica implements Service, ObjectStore {
       kubernetesOf: (peer) => network.kubernetesOf?.(peer),
       isWitness: (peer) => network.isWitness?.(peer) ?? false,
       isStopped: (peer) => network.isStopped?.(peer) ?? false,
-      isDiskFull: () => this.diskWaits,
-      isDiskSlow: () => this.stall.isSlow,
+      isDiskFull: () => this.diskHealth.takesNothing,
+      isDiskSlow: () => this.diskHealth.isSlow,
       declinesRoles: (peer) => {
         const state = this.electionState.peerStates.get(peer);
-        const hasBadDisk = peer === network.self ? this.stall.isSlow : (state?.isDiskFull ?? state?.isDiskSlow);
+        const hasBadDisk = peer === network.self ? this.diskHealth.isSlow : (state?.isDiskFull ?? state?.isDiskSlow);
         return network.declinesRoles?.(peer) === true || hasBadDisk === true;
       },
       rttMs: (peer) => network.rttMs?.(peer),
@@ -181,7 +178,10 @@ export class Replica implements Service, ObjectStore {
   async start(): Promise<void> {
     const { electionState, storage } = this;
     const { clock, disk, policies, log, network } = this.deps;
-    disk.onWaiting?.((why) => this.onDiskWaiting(why));
+    disk.onWaiting?.((why) => {
+      this.diskHealth.setFull(why);
+      this.evaluate();
+    });
     const load = () => this.state.load();
     const { fresh, damage } = await openStore({ clock, disk, policies, log, storage, self: network.self }, load);
     this.damage = damage;
@@ -278,7 +278,7 @@ export class Replica implements Service, ObjectStore {
 
   /** Why nothing can be written here at present: the disk is full. */
   get diskTrouble(): string | undefined {
-    return this.noRoom?.message;
+    return this.diskHealth.noRoom?.message;
   }
 
   get usage(): StoreUsage {
@@ -347,7 +347,7 @@ export class Replica implements Service, ObjectStore {
 
   async barrier(signal?: AbortSignal): Promise<Revision> {
     // Alone, this peer still knows what is newest.
-    if (this.diskWaits && this.electionState.mode !== 'leading') throw this.withoutDisk();
+    if (this.diskHealth.takesNothing && this.electionState.mode !== 'leading') throw this.diskHealth.refusal();
     const startMs = this.deps.clock.monotonicMs();
     const revision = await this.requests.readRevision();
     if (this.revision < revision) await this.catchUp(revision, startMs, signal);
@@ -372,7 +372,7 @@ export class Replica implements Service, ObjectStore {
   }
 
   write(id: string, request: unknown): Promise<WriteReply> {
-    if (this.diskWaits) return Promise.reject(this.withoutDisk());
+    if (this.diskHealth.takesNothing) return Promise.reject(this.diskHealth.refusal());
     return this.requests.write(id, request);
   }
 
@@ -409,68 +409,15 @@ export class Replica implements Service, ObjectStore {
    */
   private leaveWithoutDisk(): boolean {
     const { electionState, deps } = this;
-    if (!this.diskWaits) return false;
+    if (!this.diskHealth.takesNothing) return false;
     if (electionState.mode === 'leading' && deps.network.alive().length === 1) return false;
-    if (electionState.mode !== 'idle') electionState.becomeIdle(this.noRoom ? 'the disk is full' : 'the disk hangs');
+    if (electionState.mode !== 'idle')
+      electionState.becomeIdle(this.diskHealth.noRoom ? 'the disk is full' : 'the disk hangs');
     return true;
   }
 
-  /** Whether the disk takes nothing at present. */
-  private get diskWaits(): boolean {
-    return this.noRoom !== undefined || this.isHung;
-  }
-
-  private withoutDisk(): StoreUnavailable {
-    if (!this.noRoom)
-      return new StoreUnavailable('the disk of this peer hangs: it takes part again when it works', true);
-    return new StoreUnavailable(`${this.noRoom.message} of this peer: it takes part again when there is`, true);
-  }
-
-  private reviewStall(): void {
-    const { stall } = this;
-    stall.observe(this.deps.clock.monotonicMs(), this.state.unsavedAfter);
-    this.isHung = stall.ms >= BLOCKING_MS && (this.isHung || this.shouldLeaveAfter(stall.ms));
-    this.reportTrouble(this.noRoom ? 'full' : this.isHung ? 'hung' : stall.isSlow ? 'slow' : undefined);
-  }
-
-  /** Leaving helps only if the others have a majority without this peer. */
-  private shouldLeaveAfter(stalledMs: number): boolean {
-    const { network } = this.deps;
-    const voters = this.view?.voters ?? [];
-    if (
-      !holdsMajority(
-        this.registry,
-        voters.filter((peer) => peer !== network.self),
-      )
-    )
-      return false;
-    const isWitness = (peer: string) => network.isWitness?.(peer) ?? false;
-    return stalledMs >= HUNG_MS || !canAcknowledgeWithout([network.self], voters, isWitness, this.settings.ack);
-  }
-
-  private reportTrouble(trouble: DiskTrouble | undefined): void {
-    if (trouble === this.trouble) return;
-    const { log } = this.deps;
-    if (trouble === 'hung') log.error('the disk hangs: this peer takes no part until it works again');
-    if (trouble === 'slow' && this.trouble === undefined) log.warn('the disk is slow: this peer gives up its roles');
-    this.trouble = trouble;
-    this.electionState.broadcastState();
-    for (const listener of this.listeners) listener.onDiskTrouble?.(trouble);
-  }
-
-  private onDiskWaiting(why: Error | undefined): void {
-    const { log, metrics } = this.deps;
-    metrics
-      .gauge('skein_store_waiting', '1 while the disk of the store is full and nothing can be written')
-      .set(why ? 1 : 0);
-    this.noRoom = why;
-    if (why) log.error('the disk is full: nothing can be written until there is room', { error: errorText(why) });
-    else log.info('there is room on the disk again');
-    this.evaluate();
-  }
-
   private tick(): void {
-    this.reviewStall();
+    this.diskHealth.review(this.state.unsavedAfter);
     // The registry may have changed within a view.
     this.witnessOffers.onView(this.view, this.registry);
     const calm = this.isCalm();
@@ -486,7 +433,8 @@ export class Replica implements Service, ObjectStore {
   private isCalm(): boolean {
     const { electionState, deps, settings, requests } = this;
     const { mode, term, followedView } = electionState;
-    if (this.diskWaits || !requests.isIdle || deps.clock.monotonicMs() - this.shakenMs < settings.calmMs) return false;
+    if (this.diskHealth.takesNothing || !requests.isIdle || deps.clock.monotonicMs() - this.shakenMs < settings.calmMs)
+      return false;
     return mode === 'leading' ? term?.isSettled === true : electionState.onLine && followedView !== undefined;
   }
 
@@ -517,6 +465,11 @@ export class Replica implements Service, ObjectStore {
     for (const listener of this.listeners) listener.onView?.(this.view);
   }
 
+  private notifyDiskTrouble(trouble: DiskTrouble | undefined): void {
+    this.electionState.broadcastState();
+    for (const listener of this.listeners) listener.onDiskTrouble?.(trouble);
+  }
+
   private detach(): void {
     this.stopped = true;
     for (const stop of this.stopping) stop();
@@ -529,7 +482,7 @@ export class Replica implements Service, ObjectStore {
   private fail(error: unknown): void {
     if (this.stopped) return;
     this.deps.log.error('the disk failed: leaving the cluster', { error: errorText(error) });
-    this.reportTrouble('failed');
+    this.diskHealth.report('failed');
     // Step down explicitly, so that followers need not wait for this peer's heartbeats to stop.
     this.electionState.becomeIdle('the disk failed');
     this.detach();
