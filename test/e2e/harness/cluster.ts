@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { IMPOSSIBLE } from '../../../src/base/impossible.js';
 import { Agent } from './agent.js';
 import { Api, defaultsExist, type Json } from './api.js';
 import { cheapSettingsOf, IS_CHEAP, makeCheap } from './cheap.js';
@@ -279,6 +280,10 @@ export function useCluster(
     this.timeout(240_000);
     if (noHostsReason() !== undefined) return;
     try {
+      for (const agent of cluster.agents) {
+        const report = (await agent.logTail(Infinity)).split('\n').find((line) => line.includes(IMPOSSIBLE));
+        assert.equal(report, undefined, `${agent.name} logged: ${report}`);
+      }
       if (problems && !failed) await assertOnlyProblems(cluster.agents, problems);
     } finally {
       await cluster.close();

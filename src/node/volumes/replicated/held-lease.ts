@@ -1,15 +1,17 @@
 /**
  * Manages the record of one group while this agent holds it: notes snapshots in it, and renews it by a proof
- * (`liveness.ts`) or, if something has changed, by a write. The members are fixed. `tenure-state.ts` has the states.
+ * (`liveness.ts`) or, if something has changed, by a write. The members are fixed. `tenure-tracker.ts` decides what is
+ * permitted, and `lease-fence.ts` acts on the writers.
  */
-import type { Clock } from '../../../base/clock.js';
-import { errorText, type Logger } from '../../../base/log.js';
+import { reportImpossible } from '../../../base/impossible.js';
+import { errorText } from '../../../base/log.js';
 import { STOPPED_AT, type LeaseNotes } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { isRefusal } from '../../../client/http-connection.js';
 import { allEnded, lineageFrom, othersIn, unmirrored, type GroupWriter } from './group-writer.js';
 import { indirectIn, isSameGroup, leaseIn, type Group } from './groups.js';
+import { LeaseFence, type LeaseFenceDeps } from './lease-fence.js';
 import {
   abandonedAt,
   changeOf,
@@ -21,7 +23,6 @@ import {
   lineageOf,
   needsChallenge,
   releasedLease,
-  VOLUME_RENEW_MS,
   VOLUME_FENCE_MS,
   termOf,
   type Local,
@@ -30,16 +31,14 @@ import type { LeaseWriter } from './lease-writer.js';
 import { continued, withHead, type Lineage } from './lineage.js';
 import type { Liveness } from './liveness.js';
 import { compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';
-import { nextState, type TenureEvent, type TenureState } from './tenure-state.js';
+import { TenureTracker } from './tenure-tracker.js';
 
 export type OnDisk = Pick<
   Local,
   'hasVolume' | 'snapshots' | 'lineage' | 'isReadOnly' | 'isCsi' | 'isDevice' | 'isReclaimed' | 'otherCopies'
 >;
 
-export interface HeldLeaseDeps {
-  readonly clock: Clock;
-  readonly log: Logger;
+export interface HeldLeaseDeps extends LeaseFenceDeps {
   /** What this machine has of a volume. */
   readonly local: (volume: string) => Promise<OnDisk>;
   readonly saveLineage: (volume: string, lineage: Lineage) => Promise<void>;
@@ -48,17 +47,6 @@ export interface HeldLeaseDeps {
   /** Whether the Lease may be kept by proofs. Never, unless given. */
   readonly mayBeQuiet?: (volume: string) => boolean;
   readonly liveness?: Pick<Liveness, 'prove'>;
-  /** Kills what writes to the volume here; resolves when it is dead. */
-  readonly stopWriters: (volume: string) => Promise<void>;
-  /** Freezes what writes to the volume here, until `onRenewed`. */
-  readonly pauseWriters: (volume: string) => Promise<void>;
-  readonly onPaused: (volume: string, why: string) => void;
-  /** The writers were stopped, for this reason. */
-  readonly onFenced: (volume: string, why: string) => void;
-  /** The right to write lasts this long from now, which may be `Infinity`. */
-  readonly onRenewed: (volume: string, forMs: number) => Promise<void>;
-  /** Writers that have no deadline get this one. An existing deadline stays. */
-  readonly ensureDeadline: (volume: string, forMs: number) => Promise<void>;
   readonly onReleased: (volume: string) => Promise<void>;
 }
 
@@ -73,10 +61,6 @@ interface Deps extends HeldLeaseDeps {
   readonly isSelfRemoved: () => boolean;
 }
 
-/**
- * After a challenge the Lease is renewed by writes for this long, so that the other node need not ask again and again.
- */
-const ANSWERING_MS = 30_000;
 /** The progress of copies waits this long for the next snapshot's write, which usually comes after 5 s. */
 const PROGRESS_MS = 7_000;
 
@@ -89,21 +73,14 @@ export class HeldLease {
   readonly minSnapshots = new Map<string, SnapshotNumber>();
   /** {@link least} is never written lower than this. */
   private floor: SnapshotNumber | undefined;
-  private state: TenureState = 'checking';
+  private readonly tenure: TenureTracker;
+  private readonly fence: LeaseFence;
   private lineage: Lineage;
   private wantedTerm = 0;
   /** The term whose lineage is on the disk. */
   private savedTerm: number | undefined;
-  /**
-   * When the latest successful renewal was requested; undefined after a restart. Until there is one, the guard knows
-   * how long writers may continue.
-   */
-  private renewedMs: number | undefined;
-  /** When the latest write was answered with success; undefined while one may still take effect. */
-  private writtenMs: number | undefined;
-  private challengedMs = -Infinity;
-  /** Undefined until the disk was compared with the Lease. Renewals do not wait for that. */
-  private found: { readonly isCsi: boolean } | undefined;
+  /** Whether the volume is a driver's. Known once the tenure is checked. */
+  private isCsi = false;
   private checking: Promise<void> | undefined;
   private renewing: Promise<unknown> | undefined;
   private lastFailure = 'no answer';
@@ -113,17 +90,15 @@ export class HeldLease {
   constructor(
     private readonly deps: Deps,
     public group: Group,
-    private isUnfenced: boolean,
+    isUnfenced: boolean,
   ) {
+    this.tenure = new TenureTracker(deps.clock, isUnfenced, (what) => void this.endAfterBug(what));
+    this.fence = new LeaseFence(deps, this.tenure, { name: group.name, volumes: group.volumes });
     this.lineage = lineageOf(group.lease);
   }
 
   private get lease(): Lease {
     return this.group.lease ?? { metadata: {} };
-  }
-
-  private get isOver(): boolean {
-    return this.state === 'ended';
   }
 
   get least(): SnapshotNumber | undefined {
@@ -136,35 +111,30 @@ export class HeldLease {
 
   /** How long writers may continue. */
   get leftMs(): number {
-    return this.isUnfenced
-      ? Infinity
-      : VOLUME_FENCE_MS - (this.deps.clock.monotonicMs() - (this.renewedMs ?? -Infinity));
+    return this.tenure.leftMs;
   }
 
   get isRenewed(): boolean {
-    return (
-      this.state !== 'releasing' && this.deps.clock.monotonicMs() - (this.renewedMs ?? -Infinity) < VOLUME_FENCE_MS
-    );
+    return this.tenure.isRenewed;
   }
 
   get isValid(): boolean {
-    return !this.isOver && this.state !== 'fencing' && this.leftMs > 0;
+    return this.tenure.isValid;
   }
 
   /** Valid, and the data here is what the Lease speaks of. */
   get isUsable(): boolean {
-    return this.isValid && this.found !== undefined;
+    return this.tenure.isValid && this.tenure.isChecked;
   }
 
   /** No member is written before all are made from their snapshots. */
   async isReadyForPod(volume: string): Promise<boolean> {
     if (this.isValid) await this.prepare();
-    const mayWrite = () => this.isValid && this.state === 'writing';
-    if (!mayWrite()) return false;
+    if (!this.tenure.admitsPods) return false;
     for (const [one, disk] of await this.disks())
       if (!disk.hasVolume && (one === volume || !(isMissing(disk) || disk.isReclaimed))) return false;
     this.missing.delete(volume);
-    return mayWrite();
+    return this.tenure.admitsPods;
   }
 
   /** This agent has just begun the term. */
@@ -180,30 +150,26 @@ export class HeldLease {
 
   /** Must be called twice a second. */
   check(): void {
-    const { clock, log } = this.deps;
-    const { group, renewedMs } = this;
-    if (renewedMs !== undefined && this.leftMs <= 0 && this.apply('expired'))
-      void this.pause(`its Lease could not be renewed for ${VOLUME_FENCE_MS / 1000} s (${this.lastFailure})`);
+    const { log } = this.deps;
+    const { fence, group, tenure } = this;
+    if (tenure.isFreezeDue) {
+      tenure.apply('expired');
+      void fence.freeze(`its Lease could not be renewed for ${VOLUME_FENCE_MS / 1000} s (${this.lastFailure})`);
+    }
     if (!this.checking) {
       this.prepare().catch((error: unknown) =>
         log.debug('failed to check a volume', { volume: group.name, error: errorText(error) }),
       );
     }
     // This is not left to the next renewal, which may be waiting for a response that never comes.
-    if (this.isUnfenced) void this.fenceIfReplaceable();
-    if (renewedMs === undefined || clock.monotonicMs() - renewedMs >= VOLUME_RENEW_MS)
-      this.renewing ??= this.tryToRenew(true).finally(() => (this.renewing = undefined));
+    if (tenure.isUnfenced) void this.fenceIfReplaceable();
+    if (tenure.isRenewalDue) this.renewing ??= this.tryToRenew(true).finally(() => (this.renewing = undefined));
   }
 
   /** Gives an unfenced volume a deadline if this machine is no longer in every majority, as when it was removed. */
   async fenceIfReplaceable(): Promise<void> {
-    if (this.isOver || this.deps.isInEveryMajority()) return;
-    await this.armGuard().catch((error: unknown) => {
-      this.deps.log.error('failed to set the deadline of a volume', {
-        volume: this.group.name,
-        error: errorText(error),
-      });
-    });
+    if (this.tenure.hasEnded || this.deps.isInEveryMajority()) return;
+    await this.armGuard().catch((error: unknown) => this.fence.reportDeadline(error));
   }
 
   raiseTerm(term: number): void {
@@ -217,7 +183,7 @@ export class HeldLease {
     const isRecorded = () => lineageOf(this.lease).some((one) => one.term === term && one.count >= count);
     // The first write fails if another client has annotated the Lease.
     for (let tries = 0; tries < 2 && !isRecorded(); tries++) if (!(await this.tryToRenew())) return false;
-    return isRecorded() && !this.isOver;
+    return isRecorded() && !this.tenure.hasEnded;
   }
 
   /** Resolves when no older snapshot can take over any more. */
@@ -234,18 +200,19 @@ export class HeldLease {
 
   release(final: SnapshotNumber | undefined, incomplete?: 'true'): Promise<void> {
     const { log, onReleased, writer } = this.deps;
+    const { tenure } = this;
     return this.inTurn(async () => {
       // A copy has a later term, so the Lease must be renewed with a higher one before it is released.
-      if (this.isOver || (final && final.term < this.wantedTerm)) return;
+      if (!tenure.allows('release') || (final && final.term < this.wantedTerm)) return;
       // If a renewal has completed since the writers were killed, a pod may have got the volume.
-      if (incomplete && this.state !== 'fencing' && this.state !== 'releasing') return;
-      const isFirstTry = this.apply('release');
-      this.writtenMs = undefined;
+      if (incomplete && tenure.state !== 'abandoning' && tenure.state !== 'releasing') return;
+      const isFirstTry = tenure.state !== 'releasing';
+      tenure.apply('release');
       try {
         await this.forEach((volume) => writer.receipts.asking(volume, undefined, false), 1);
         if (!(await writer.release(this.group.name, releasedLease(this.lease, final, incomplete)))) return;
       } catch (error) {
-        if (isRefusal(error) && isFirstTry) this.apply('release-refused');
+        if (isRefusal(error) && isFirstTry) tenure.apply('release-refused');
         throw error;
       }
       this.close();
@@ -260,21 +227,23 @@ export class HeldLease {
 
   /** No pod gets a volume between the end of its writers and its release. */
   async abandon(stopWriters: (volume: string) => Promise<void>): Promise<void> {
+    const { tenure } = this;
+    if (tenure.allows('abandon')) tenure.apply('abandon');
     // After a release without an answer, a failed pool may let no renewal complete. So the release is sent again.
-    if (!this.apply('kill') && this.state !== 'releasing') return;
+    else if (tenure.state !== 'releasing') return;
     try {
       await this.forEach(stopWriters);
       const final = abandonedAt(this.lease);
       if (final) await this.release(final, 'true');
     } finally {
-      this.apply('kill-failed');
+      if (tenure.state === 'abandoning') tenure.apply('kept');
     }
   }
 
   /** Renews no more, and leaves the writers their deadline. They are killed if `current` is not this agent's. */
   end(current?: Group): Promise<void> {
     return this.inTurn(async () => {
-      if (this.isOver) return;
+      if (this.tenure.hasEnded) return;
       if (current && (await this.deps.writer.authorOf(current.name, current.lease)) !== 'self')
         return this.lose(current.lease);
       await this.armGuard();
@@ -290,18 +259,18 @@ export class HeldLease {
   /** Whoever has the volume may create its Lease again at once. The other members are adopted again. */
   deleted(volume: string): void {
     this.close();
-    if (this.isUnfenced) void this.fence('its Lease was deleted', [volume]);
+    if (this.tenure.isUnfenced) void this.fence.kill('its Lease was deleted', [volume]);
   }
 
-  /** Returns whether the state has changed. */
-  private apply(event: TenureEvent): boolean {
-    const before = this.state;
-    this.state = nextState(before, event, this.found !== undefined);
-    return this.state !== before;
+  /** The Lease is then adopted again, as after a restart, and no pod gets the volume before a renewal. */
+  private async endAfterBug(what: string): Promise<void> {
+    reportImpossible(this.deps.log, what, { volume: this.group.name });
+    await this.fence.stopAll('the agent found an error in its own state');
+    this.close();
   }
 
   private close(): void {
-    this.apply('end');
+    this.tenure.apply('end');
     this.deps.onEnd();
   }
 
@@ -321,7 +290,7 @@ export class HeldLease {
 
   /** Compares the disk with the Lease once, and brings the mirrors up to date. */
   prepare(): Promise<void> {
-    if (this.found && unmirrored(this.group).length === 0) return Promise.resolve();
+    if (this.tenure.isChecked && unmirrored(this.group).length === 0) return Promise.resolve();
     return (this.checking ??= this.checkAndMirror().finally(() => (this.checking = undefined)));
   }
 
@@ -330,18 +299,18 @@ export class HeldLease {
     const isOld = ([volume, disk]: [string, OnDisk]) =>
       !disk.isReclaimed && isRolledBack(leaseIn(this.group, volume) ?? this.lease, disk);
     // The lineage of a term that this agent has begun came from these disks, and the mirrors have yet to get it.
-    if (!this.found && !this.deps.isTaken && [...disks].some(isOld))
+    if (!this.tenure.isChecked && !this.deps.isTaken && [...disks].some(isOld))
       return this.inTurn(() => this.drop('its data is older than what this machine had before'));
     if (unmirrored(this.group).length > 0) await this.inTurn(() => this.mirror(disks));
-    if (!this.found) {
+    if (!this.tenure.isChecked) {
       const { snapshots = [], lineage = [], isCsi = false } = disks.get(this.group.name) ?? {};
       const newest = newestOf(snapshots);
       // If the Lease was restored from a backup, the replicator requests a later term, which comes with a lineage.
       if (this.lineage.length === 0 && !isCsi && (newest?.term ?? 0) <= this.term)
         this.lineage = continued(lineage, newest, this.term, this.deps.termId());
       for (const [volume, disk] of disks) if (isMissing(disk)) this.missing.add(volume);
-      this.found = { isCsi };
-      this.apply('checked');
+      this.isCsi = isCsi;
+      this.tenure.apply('checked');
     }
     if (this.isRenewed) this.saveLineages();
   }
@@ -349,8 +318,8 @@ export class HeldLease {
   private async mirror(disks: ReadonlyMap<string, OnDisk>): Promise<void> {
     const { groups, isTaken, onRenewed } = this.deps;
     // A node that read the record before a group joined could still take it without that group. A write ends that.
-    while (!this.isOver && !isTaken && this.writtenMs === undefined) await this.renew();
-    if (this.isOver) return;
+    while (!this.tenure.hasEnded && !isTaken && this.tenure.writeAgeMs === undefined) await this.renew();
+    if (this.tenure.hasEnded) return;
     const mirrored = await groups.mirror(this.group, disks);
     for (const volume of indirectIn(this.group)) if (this.isValid) await onRenewed(volume, this.leftMs);
     this.group = mirrored;
@@ -370,32 +339,33 @@ export class HeldLease {
 
   /** What the next write would say. */
   private terms() {
-    const { clock, isInEveryMajority, mayBeQuiet } = this.deps;
+    const { isInEveryMajority, mayBeQuiet } = this.deps;
+    const { isCsi, tenure } = this;
     // A driver's volume is detached from a node whose Lease has run out, so its writers always stop.
-    const isUnfenced = isInEveryMajority() && (this.found ? !this.found.isCsi : this.isUnfenced);
-    const isAnswering = clock.monotonicMs() - this.challengedMs < ANSWERING_MS;
+    const isUnfenced = isInEveryMajority() && (tenure.isChecked ? !isCsi : tenure.isUnfenced);
     return {
       term: Math.max(this.term, this.wantedTerm),
       lineage: this.lineage,
       least: newestOf([this.least, this.floor].filter((one) => one !== undefined)),
       notes: this.notes,
       isUnfenced,
-      isQuiet: this.found?.isCsi === false && !isAnswering && this.group.volumes.every((one) => mayBeQuiet?.(one)),
+      isQuiet:
+        tenure.isChecked && !isCsi && !tenure.isAnswering && this.group.volumes.every((one) => mayBeQuiet?.(one)),
       links: othersIn(this.group.volumes, this.group.name),
     };
   }
 
   /** Renews without a write, if the Lease is quiet and there is nothing to change in it. Returns whether it did. */
   private async prove(): Promise<boolean> {
-    const { clock, liveness } = this.deps;
-    const { lease, writtenMs, renewedMs = -Infinity } = this;
-    if (this.isOver || writtenMs === undefined || !needsChallenge(lease)) return false;
+    const { lease, tenure } = this;
+    const { writeAgeMs } = tenure;
+    if (tenure.hasEnded || writeAgeMs === undefined || !needsChallenge(lease)) return false;
     const terms = this.terms();
     const change = changeOf(lease, terms);
-    const canWait = change === 'progress' && clock.monotonicMs() - writtenMs < PROGRESS_MS;
-    if (!terms.isQuiet || terms.isUnfenced !== this.isUnfenced || !(change === 'none' || canWait)) return false;
-    const askedMs = await liveness?.prove(this.group.name, lease, Math.max(writtenMs, renewedMs + 1));
-    if (askedMs === undefined || this.isOver) return false;
+    const canWait = change === 'progress' && writeAgeMs < PROGRESS_MS;
+    if (!terms.isQuiet || terms.isUnfenced !== tenure.isUnfenced || !(change === 'none' || canWait)) return false;
+    const askedMs = await this.deps.liveness?.prove(this.group.name, lease, tenure.proofFromMs);
+    if (askedMs === undefined || this.tenure.hasEnded || !tenure.proved(askedMs)) return false;
     await this.renewed(askedMs);
     return true;
   }
@@ -403,20 +373,19 @@ export class HeldLease {
   private async renew(mayRepeat = true): Promise<void> {
     const { clock, writer, local, termId, isInEveryMajority } = this.deps;
     const volume = this.group.name;
-    if (this.isOver) return;
+    if (this.tenure.hasEnded) return;
     const term = Math.max(this.term, this.wantedTerm);
     if (term > this.term && this.lineage.at(-1)?.term !== term)
       this.lineage = lineageFrom(await local(volume), term, termId());
     const { isUnfenced } = this.terms();
     if (!isUnfenced) await this.armGuard();
     const askedMs = clock.monotonicMs();
-    this.writtenMs = undefined;
+    this.tenure.writeSent();
     const written = await writer.hold(volume, this.lease, { ...this.terms(), term, isUnfenced });
-    if (this.isOver) return;
+    if (this.tenure.hasEnded) return;
     if (written) {
       this.group = { ...this.group, lease: written };
-      this.writtenMs = clock.monotonicMs();
-      this.isUnfenced = isUnfenced && isInEveryMajority();
+      this.tenure.written(isUnfenced && isInEveryMajority());
       return this.renewed(askedMs);
     }
     const group = await writer.readGroup(volume);
@@ -425,45 +394,29 @@ export class HeldLease {
     // A write that changed the group has taken effect late. The new group is adopted instead.
     if (!isSameGroup(this.group, group)) return this.armGuard().then(() => this.close());
     this.group = group;
-    if (isChallenged(lease)) this.challengedMs = clock.monotonicMs();
+    if (isChallenged(lease)) this.tenure.challenged();
     // The version changes in a partition, and frozen writers should not wait for the next check.
-    if ((this.state === 'frozen' || isChallenged(lease)) && mayRepeat) await this.renew(false);
+    if ((this.tenure.state === 'frozen' || isChallenged(lease)) && mayRepeat) await this.renew(false);
   }
 
-  /** Must run before any write that removes the "unfenced" mark: from then on, other nodes may time out the Lease. */
-  private async armGuard(): Promise<void> {
-    const { clock, ensureDeadline, isSelfRemoved, onRenewed } = this.deps;
-    if (!this.isUnfenced) {
-      // An earlier agent may have removed the deadline, and a full disk may have cost its receipt.
-      if (this.renewedMs === undefined && hasUnfencedMark(this.lease))
-        await this.forEach((volume) => ensureDeadline(volume, VOLUME_FENCE_MS));
-      return;
-    }
-    const nowMs = clock.monotonicMs();
-    // The mark does not protect a removed peer, so the others count from its last renewal.
-    const sinceMs = isSelfRemoved() ? (this.renewedMs ?? nowMs) : nowMs;
-    await this.forEach((volume) => onRenewed(volume, Math.max(0, VOLUME_FENCE_MS - (nowMs - sinceMs))));
-    this.renewedMs = sinceMs;
-    this.isUnfenced = false;
+  private armGuard(): Promise<void> {
+    return this.fence.arm(hasUnfencedMark(this.lease));
   }
 
   private async renewed(askedMs: number): Promise<void> {
-    const { clock, onRenewed } = this.deps;
-    const leftMs = this.isUnfenced ? Infinity : VOLUME_FENCE_MS - (clock.monotonicMs() - askedMs);
     const indirect = indirectIn(this.group);
     const covered = this.group.volumes.filter((one) => !indirect.includes(one));
-    // The callback runs first, so that any writer from now on is certain to be fenced.
-    if (leftMs > 0) await allEnded(covered.map((volume) => onRenewed(volume, leftMs)));
-    this.renewedMs = askedMs;
+    // The guard comes first, so that any writer from now on is certain to be fenced.
+    await this.fence.extend(askedMs, covered);
+    this.tenure.renewed(askedMs);
     this.lastFailure = 'no answer';
-    this.apply('renewed');
     this.saveLineages();
   }
 
   /** A pod must be able to start on a full pool, and a renewal must not wait for a slow one. */
   private saveLineages(): void {
     const { group, term } = this;
-    if (!this.found || this.isOver || this.savedTerm === term) return;
+    if (!this.tenure.isChecked || this.tenure.hasEnded || this.savedTerm === term) return;
     if (lineageOf(this.lease).length === 0 || unmirrored(group).length > 0) return;
     this.savedTerm = term;
     this.forEach(async (volume) => {
@@ -477,7 +430,7 @@ export class HeldLease {
   }
 
   private async lose(lease: Lease | undefined): Promise<void> {
-    if (this.isOver) return;
+    if (this.tenure.hasEnded) return;
     const holder = lease?.spec?.holderIdentity ?? '';
     if (!lease && this.group.volumes.length > 1) return this.deleted(this.group.name);
     if (holder) this.deps.log.warn('another node took over a volume lease', { volume: this.group.name, holder });
@@ -487,35 +440,9 @@ export class HeldLease {
   }
 
   private async drop(why: string): Promise<void> {
-    if (this.isOver) return;
-    await this.fence(why);
+    if (this.tenure.hasEnded) return;
+    await this.fence.killOn('lost', why);
     await this.forEach((volume) => this.deps.writer.receipts.disown(volume));
     this.close();
-  }
-
-  private async pause(why: string): Promise<void> {
-    const { log, onPaused, pauseWriters } = this.deps;
-    try {
-      await this.forEach((volume) => pauseWriters(volume).then(() => onPaused(volume, why)));
-    } catch (error) {
-      log.warn('failed to freeze the writers of a volume', { volume: this.group.name, error: errorText(error) });
-      if (!this.isOver && this.leftMs <= 0) this.apply((await this.fence(why)) ? 'killed' : 'kill-failed');
-    }
-  }
-
-  /** Returns whether the writers are dead. */
-  private async fence(why: string, volumes = this.group.volumes): Promise<boolean> {
-    const { log, onFenced, stopWriters } = this.deps;
-    // No pod has a volume that this agent was releasing.
-    const hadPods = this.state !== 'releasing';
-    this.apply('kill');
-    this.isUnfenced = false;
-    try {
-      await allEnded(volumes.map((volume) => stopWriters(volume).then(() => hadPods && onFenced(volume, why))));
-      return true;
-    } catch (error) {
-      log.error('failed to fence the writers of a volume', { volume: this.group.name, error: errorText(error) });
-      return false;
-    }
   }
 }

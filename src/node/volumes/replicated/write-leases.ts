@@ -1,61 +1,39 @@
 /**
- * Manages this node's right to write to replicated volumes: acquires, renews and releases their Leases according to
- * {@link planGroup}. Whatever is asked for one volume applies to its whole group.
+ * Manages this node's right to write to replicated volumes: has their Leases taken (`lease-taker.ts`), renewed
+ * and released, and grants them to pods. Whatever is asked for one volume applies to its whole group.
  */
 import type { Cancel } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
-import {
-  COPIED_AT,
-  FOLLOWERS,
-  GIVE_UP,
-  LEFT_BEHIND,
-  recordNameOf,
-  UNCHANGED,
-  type LeaseNotes,
-} from '../../../api/storage/lease-notes.js';
+import { recordNameOf, type LeaseNotes } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import { VolumeBusyError } from '../mounts/payloads.js';
 import { VolumeError } from '../volume-error.js';
-import { lineageFrom, othersIn } from './group-writer.js';
-import { groupAt, leaseIn, planGroup, siblingsOf, type Group, type GroupStep, type Survey } from './groups.js';
-import { Holdings, type HoldingsDeps } from './holdings.js';
+import { groupAt, leaseIn, type Group, type GroupStep } from './groups.js';
+import { Holdings } from './holdings.js';
 import {
   abandonedAt,
-  beyond,
   handedOverAt,
-  hasAllWrites,
   isOpen,
   isQuiet,
   lastHolderOf,
-  leastAfterTaking,
-  leftBehind,
-  needsChallenge,
   releasedLease,
-  stateOf,
   VOLUME_TAKEOVER_MS,
   termOf,
   volumeOfLease,
 } from './lease-plan.js';
 import { LeaseSurveyor } from './lease-surveyor.js';
+import { LeaseTaker, type LeaseTakerDeps } from './lease-taker.js';
 import { LeaseWriter, type LeaseWriterDeps } from './lease-writer.js';
 import { orAfter } from './patience.js';
-import { newestOf, oldestOf, type SnapshotNumber } from './snapshot-number.js';
+import type { SnapshotNumber } from './snapshot-number.js';
 
-export interface WriteLeasesDeps extends LeaseWriterDeps, HoldingsDeps {
+export interface WriteLeasesDeps extends LeaseWriterDeps, LeaseTakerDeps {
   /** Whether the Lease's holder seems lost, and it is this node's task to challenge it. */
   readonly isHolderLost?: (volume: string, lease: Lease) => boolean;
   /** The volumes that belong in one group with this one, sorted. */
   readonly wantedGroup?: (volume: string) => Promise<readonly string[]>;
-  /** Clears away the volume itself, so that it can be made from this snapshot. */
-  readonly discard: (volume: string, from: SnapshotNumber) => Promise<void>;
-  /** Makes the volume from a snapshot. */
-  readonly restore: (volume: string, from: SnapshotNumber) => Promise<void>;
-  /** This node took the volume without the final copy of the node that had it. */
-  readonly onFailedOver?: (volume: string, from: string, leftBehind: string) => void;
-  /** This node took the volume from a node whose disk was rolled back. */
-  readonly onRolledBack?: (volume: string, from: string) => void;
 }
 
 /** A pod waits here for a volume that is about to be free, rather than to come back later each time. */
@@ -66,7 +44,6 @@ const SWEEP_MS = 2_000;
 /** The poll interval: there is no notification when a copy has arrived. */
 const LOOK_MS = 1_000;
 const STOP_MS = 5_000;
-const PLAN_AGAIN: GroupStep = { type: 'wait', why: 'the majority was lost for a while', forMs: CHECK_MS };
 
 export class WriteLeases implements Service {
   readonly name = 'volumes/leases';
@@ -75,7 +52,7 @@ export class WriteLeases implements Service {
   private readonly cancels: Cancel[] = [];
   private readonly writer: LeaseWriter;
   private readonly surveyor: LeaseSurveyor;
-  private readonly challenging = new Set<string>();
+  private readonly taker: LeaseTaker;
   private granted = 0;
   /** By volume, what {@link grants} was when a pod or a load last got it from this agent. */
   private readonly used = new Map<string, number>();
@@ -90,6 +67,10 @@ export class WriteLeases implements Service {
     this.surveyor = new LeaseSurveyor(deps, this.writer, node);
     this.holdings = new Holdings(deps, this.writer, node);
     this.held = this.holdings.held;
+    this.taker = new LeaseTaker(
+      { ...deps, holdings: this.holdings, surveyor: this.surveyor, writer: this.writer },
+      node,
+    );
   }
 
   start(): Promise<void> {
@@ -145,14 +126,8 @@ export class WriteLeases implements Service {
       liveness?.lookFor(lease.spec?.holderIdentity ?? '');
       if (lastHolderOf(lease) === this.node) this.holdings.follow(volume);
       // The wait for a quiet Lease begins when its holder is lost, not only when a pod asks for the volume.
-      else if (isHolderLost?.(volume, lease) && hasMajority()) this.challenge(volume, lease);
+      else if (isHolderLost?.(volume, lease) && hasMajority()) this.taker.challenge(volume, lease);
     }
-  }
-
-  private challenge(volume: string, lease: Lease | undefined): void {
-    if (!lease || !needsChallenge(lease) || this.held.has(volume) || this.challenging.has(volume)) return;
-    this.challenging.add(volume);
-    void this.writer.challenge(volume, lease).finally(() => this.challenging.delete(volume));
   }
 
   /** For a shutdown. Frozen writers cannot stop by themselves, and on cgroup v1 a runtime cannot kill them either. */
@@ -201,7 +176,8 @@ export class WriteLeases implements Service {
       const wanted = (await wantedGroup?.(volume)) ?? [];
       const isHeld = (one: string) =>
         this.holding().has(one) || (this.used.has(one) && this.recordOf(one)?.spec?.holderIdentity === this.node);
-      const [held, names] = [this.held.get(volume), wanted.filter(isHeld)];
+      const held = this.held.get(volume);
+      const names = wanted.filter(isHeld);
       if (wanted.length < 2) return;
       // Nobody can take a volume that is usable without renewals.
       if (held?.isUsable && (!held.isRenewed || names.every((one) => held.group.volumes.includes(one)))) return;
@@ -214,7 +190,7 @@ export class WriteLeases implements Service {
     const { clock } = this.deps;
     const untilMs = clock.monotonicMs() + WAIT_MS;
     const approach = async (group: Group) => {
-      const next = await this.approach(volume, group);
+      const next = await this.taker.approach(volume, group);
       // A volume that no pod has got could be released as soon as the lock is free.
       return next.type !== 'wait' && (await this.grant(volume)) ? undefined : next;
     };
@@ -236,7 +212,7 @@ export class WriteLeases implements Service {
     if (this.held.has(volume)) return undefined;
     return this.holdings.withGroup(volume, async (group) => {
       const isDue = !this.held.has(volume) && lastHolderOf(group.lease) === this.node && isOpen(group.lease);
-      return isDue ? this.approach(volume, group) : undefined;
+      return isDue ? this.taker.approach(volume, group) : undefined;
     });
   }
 
@@ -250,80 +226,8 @@ export class WriteLeases implements Service {
   tryAcquire(volume: string, lease?: Lease): Promise<void> {
     return this.holdings.withGroup(volume, async (group) => {
       if (!lease || lease.metadata.resourceVersion === group.lease?.metadata.resourceVersion)
-        await this.approach(volume, group);
+        await this.taker.approach(volume, group);
     });
-  }
-
-  /** Takes one step towards acquiring the right to write, and returns that step. */
-  private async approach(volume: string, group: Group): Promise<GroupStep> {
-    const outages = this.surveyor.outages();
-    const { members, idleMs } = await this.surveyor.survey(group);
-    const step = planGroup(volume, group, members, idleMs);
-    if (step.type === 'wait' && members[0]?.local.isOtherInstance) this.challenge(group.name, group.lease);
-    if (step.type === 'held') await (await this.holdings.adopt(group))?.confirm();
-    if (step.type !== 'take') return step;
-    // What was written here before others had the volume must be gone first: an agent that is killed between the two
-    // would go on with it.
-    for (const one of step.restored) await this.deps.discard(one.volume, one.number);
-    // A pool can hang through an outage, after which the holder is due its grace period.
-    if (group.lease?.spec?.holderIdentity && outages !== this.surveyor.outages()) return PLAN_AGAIN;
-    if (!(await this.take(group, step.members))) return step;
-    for (const one of step.restored) await this.deps.restore(one.volume, one.number);
-    await this.held.get(volume)?.prepare();
-    return step;
-  }
-
-  /**
-   * Begins a new term, later than `after` and than that of any snapshot here. Returns false if another writer was
-   * first.
-   */
-  private async take(group: Group, members: readonly Survey[], after = 0): Promise<boolean> {
-    const { clock, mayBeCutShort, onFailedOver, onRolledBack } = this.deps;
-    const { name, lease, volumes } = group;
-    const own = members.find(({ volume }) => volume === name)?.local;
-    const term =
-      Math.max(termOf(lease), newestOf(members.flatMap(({ local }) => local.snapshots))?.term ?? 0, after) + 1;
-    const least = oldestOf(members.flatMap((one) => leastAfterTaking(one.lease, one.local, term) ?? []));
-    const followers = least?.term === term ? await this.followersOf(group) : '';
-    for (const volume of volumes) {
-      // If another node held the Lease meanwhile, the writers were stopped. Otherwise the old lease must not renew
-      // concurrently with this write.
-      await this.held.get(volume)?.end(group);
-      // A new term would thaw them, although another node may have written since they were frozen.
-      await this.holdings.endPaused(volume);
-    }
-    const [askedMs, last] = [clock.monotonicMs(), lastHolderOf(lease) ?? this.node];
-    const isWhole = lease && members.every(({ local }) => hasAllWrites(lease, newestOf(local.snapshots)));
-    const isFailover = last !== this.node && least?.term === term && !isWhole;
-    const left = lease && isFailover && stateOf(lease) !== 'rolled-back' ? leftBehind(lease, this.node) : '';
-    const moved = last === this.node ? {} : { [COPIED_AT]: '', [UNCHANGED]: '', [LEFT_BEHIND]: left };
-    const written = await this.writer.hold(name, lease, {
-      term,
-      lineage: own?.isCsi ? [] : lineageFrom(own, term, this.holdings.termId()),
-      // This write may be the last one that finds a majority.
-      least: !own?.isCsi && volumes.some((one) => mayBeCutShort?.(one)) ? beyond(term) : least,
-      isUnfenced: false,
-      // A group that joins after it was surveyed must stay outside.
-      links: othersIn(volumes, name),
-      notes: { [GIVE_UP]: '', ...moved, ...(followers && { [FOLLOWERS]: followers }) },
-    });
-    if (!written) return false;
-    await this.holdings.track({ ...group, lease: written }, { isTaken: true }).taken(askedMs);
-    // A user who has given the data up needs no warning.
-    for (const volume of isFailover && stateOf(lease) !== 'given-up' ? volumes : []) {
-      if (left) onFailedOver?.(volume, last, left);
-      else onRolledBack?.(volume, last);
-    }
-    return true;
-  }
-
-  /** The siblings that must fail over to this node too, or their last holder could go on with later writes to them. */
-  private async followersOf(group: Group): Promise<string> {
-    const [last, followers] = [lastHolderOf(group.lease), [] as string[]];
-    for (const one of last === this.node ? [] : siblingsOf(group))
-      if (lastHolderOf(group.leases.get(one)) === last && (await this.deps.local(one)).snapshots.length > 0)
-        followers.push(one);
-    return followers.join();
   }
 
   /** See {@link Holdings.merge}. */
@@ -413,20 +317,11 @@ export class WriteLeases implements Service {
     if (held) held.raiseTerm(term);
     // Only volumes that were used since this agent started are reacquired. Others are stale.
     else if (this.used.has(volume))
-      this.inBackground(volume, 'failed to reacquire a volume lease for a later term', this.takeBack(volume, term));
-  }
-
-  /**
-   * Only a holder can give a volume's data a higher number. Does nothing if another node has acquired the volume
-   * meanwhile.
-   */
-  private takeBack(volume: string, term: number): Promise<void> {
-    return this.holdings.withGroup(volume, async (group) => {
-      if (lastHolderOf(group.lease) !== this.node || stateOf(group.lease) !== 'released') return;
-      const step = planGroup(volume, group, (await this.surveyor.survey(group)).members, 0);
-      if (step.type === 'take' && step.restored.length === 0) await this.take(group, step.members, term);
-      await this.held.get(volume)?.prepare();
-    });
+      this.inBackground(
+        volume,
+        'failed to reacquire a volume lease for a later term',
+        this.taker.takeBack(volume, term),
+      );
   }
 
   /**
@@ -478,12 +373,13 @@ export class WriteLeases implements Service {
   /** Stops the writers and lets a current copy take over, although it lacks the last writes. Says whether it did. */
   async abandon(volume: string, stopWriters = this.deps.stopWriters): Promise<boolean> {
     // It takes no lock, because whoever has the lock may be waiting for the disk.
-    const [held, { name, lease, volumes }] = [this.held.get(volume), this.groupOf(volume)];
+    const held = this.held.get(volume);
+    const { name, lease, volumes } = this.groupOf(volume);
     const final = lease?.spec?.holderIdentity === this.node && abandonedAt(lease);
     if (!lease || !final || (held?.least?.term ?? 0) > termOf(lease)) return false;
     if (held) return held.abandon(stopWriters).then(() => !this.held.has(volume));
     // The Lease of an earlier boot may as well be that of a clone.
-    this.challenge(name, lease);
+    this.taker.challenge(name, lease);
     if (this.surveyor.idleMs(name, lease) < VOLUME_TAKEOVER_MS) return false;
     for (const one of volumes) await stopWriters(one);
     return (await this.writer.release(name, releasedLease(lease, final, 'true'))) !== undefined;

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { deferred } from '../../../../../src/base/deferred.js';
+import { IMPOSSIBLE } from '../../../../../src/base/impossible.js';
 import { silentLogger } from '../../../../../src/base/log.js';
 import { seededRandom } from '../../../../../src/base/random.js';
 import { forbidden, serviceUnavailable } from '../../../../../src/api/errors.js';
@@ -15,7 +17,7 @@ import {
   VOLUME_TAKEOVER_MS,
 } from '../../../../../src/node/volumes/replicated/lease-plan.js';
 import type { Receipt } from '../../../../../src/node/volumes/replicated/receipts.js';
-import { WriteLeases } from '../../../../../src/node/volumes/replicated/write-leases.js';
+import { WriteLeases, type WriteLeasesDeps } from '../../../../../src/node/volumes/replicated/write-leases.js';
 import { memoryReceipts } from '../../../../simulator/sim-receipts.js';
 import { ManualClock } from '../../../../simulator/manual-clock.js';
 import { MemoryClient } from '../../../../simulator/memory-client.js';
@@ -42,6 +44,7 @@ describe('the right to write to a volume', () => {
     boot = node,
     disk = new Map<string, Receipt>(),
     uptimeMs = 0,
+    overrides: Partial<WriteLeasesDeps> = {},
   ): Promise<WriteLeases> {
     const deps = { client, clock, log: silentLogger, random: seededRandom(1) };
     const leases = new Informer(deps, LEASES, { namespace: LEASE_NAMESPACE });
@@ -80,6 +83,7 @@ describe('the right to write to a volume', () => {
         onFailedOver: (_, from) => failovers.push(`${from} to ${node}`),
         ownerOf: () => undefined,
         isGone: (name) => gone.includes(name),
+        ...overrides,
       },
       node,
     );
@@ -114,6 +118,79 @@ describe('the right to write to a volume', () => {
   it('is held by whoever gets it while it is being given back', async () => {
     await Promise.all([a.release('v', COPY), a.acquire('v')]);
     assert.equal(holder(), 'a');
+  });
+
+  /** Replaces the agent of the holder, which goes on with the Lease. */
+  async function restartWith(overrides: Partial<WriteLeasesDeps>): Promise<void> {
+    await a.stop();
+    a = await machine('a', 'a', diskOfA, 0, overrides);
+    await pass(VOLUME_RENEW_MS);
+  }
+
+  for (const isKillable of [true, false]) {
+    it(`ends at an impossible event, with writers that ${isKillable ? 'are killed' : 'survive, frozen'}`, async () => {
+      const errors: string[] = [];
+      const reports: unknown[] = [];
+      const atKill: unknown[] = [];
+      let isStale = false;
+      await restartWith({
+        log: { ...silentLogger, error: (message) => errors.push(message) },
+        mayBeQuiet: () => true,
+        liveness: {
+          bootingMs: () => 0,
+          heard: () => undefined,
+          look: () => undefined,
+          lookFor: () => undefined,
+          prove: (_volume, _lease, sinceMs) => Promise.resolve(isStale ? sinceMs - 60_000 : clock.monotonicMs()),
+        },
+        stopWriters: () => {
+          isStale = false;
+          atKill.push([deadlines.get('a'), a.holding().has('v')]);
+          return isKillable ? done() : Promise.reject(new Error('they do not exit'));
+        },
+      });
+      const report = (error: unknown) => reports.push(error);
+      process.on('impossible', report);
+      isStale = true;
+      await pass(VOLUME_RENEW_MS).finally(() => process.off('impossible', report));
+      assert.match(reports.join(), /^Error: impossible: a proof from before the last write in the state writing/);
+      assert.deepEqual([errors[0], atKill], [IMPOSSIBLE, [[0, false]]]);
+      // It is adopted again.
+      await pass(VOLUME_RENEW_MS);
+      assert.deepEqual([a.holding().has('v'), reports.length], [true, 1]);
+    });
+  }
+
+  it('kills writers that cannot be frozen until that succeeds, and only once', async () => {
+    let kills = 0;
+    await restartWith({
+      pauseWriters: () => Promise.reject(new Error('no guard')),
+      stopWriters: () => (++kills < 3 ? Promise.reject(new Error('they do not exit')) : done()),
+    });
+    const update = client.update.bind(client);
+    client.update = () => Promise.reject(serviceUnavailable('no majority'));
+    await pass(2 * VOLUME_FENCE_MS);
+    assert.deepEqual([kills, a.holding().has('v')], [3, false]);
+    client.update = update;
+    await pass(VOLUME_RENEW_MS);
+    assert.ok(a.holding().has('v'));
+  });
+
+  it('stays lost when an abandonment fails while its writers are killed for that loss', async () => {
+    const killed = deferred();
+    const abandoned = deferred();
+    await restartWith({ stopWriters: () => killed.promise });
+    await a.record('v', { term: a.holding().get('v') ?? 0, count: 1 });
+    const failed = assert.rejects(
+      a.abandon('v', () => abandoned.promise),
+      /do not exit/,
+    );
+    await client.patch(LEASES, LEASE_NAMESPACE, 'volume-v', 'merge', { spec: { holderIdentity: 'b' } });
+    await pass(VOLUME_RENEW_MS);
+    abandoned.reject(new Error('they do not exit'));
+    await failed;
+    assert.equal(a.holding().has('v'), false);
+    killed.resolve();
   });
 
   it('is abandoned at the second try, without a renewal, if the first got no answer', async () => {
