@@ -39,11 +39,11 @@ export function agentProblems(files) {
   return problems;
 }
 
-/** Checks the import table itself: nothing imports the agent, and no layer imports a feature. */
+/** Checks the import table itself: nothing imports the agent or the command line, and no layer imports a feature. */
 export function tableProblems(table) {
   return Object.entries(table).flatMap(([room, allowed]) => {
     if (room === 'agent') return [];
-    const above = room.startsWith('features/') ? ['agent'] : ['agent', 'features'];
+    const above = room.startsWith('features/') ? ['agent', 'cli'] : ['agent', 'cli', 'features'];
     return allowed
       .filter((target) => above.includes(target.split('/')[0]))
       .map((target) => `scripts/check/imports.json: ${room} must not be allowed to import ${target}`);

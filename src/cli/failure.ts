@@ -1,8 +1,11 @@
 /** What went wrong, in the one line that a user sees, worded as kubectl words it. */
 import { ApiError } from '../api/errors.js';
+import { systemText } from '../base/system-text.js';
 import { isUnreachable, type UnreachableError } from '../client/http-connection.js';
 import { DeployError, ReportedError } from '../compose/deploy/environment.js';
 import { ACCESS_NAMESPACE } from './access/objects.js';
+
+export { systemText };
 
 /** An anticipated failure; its message is shown as it is. */
 export class CliError extends Error {
@@ -92,21 +95,4 @@ function invalidText({ message, details }: ApiError): string {
   if (causes.length === 0) return message || what;
   if (causes.length === 1) return `${what}: ${causes[0]}`;
   return `${what}: \n${causes.map((cause) => `* ${cause}`).join('\n')}`;
-}
-
-const FILE_FAULTS: Readonly<Record<string, string>> = {
-  ENOENT: 'no such file or directory',
-  EACCES: 'permission denied',
-  EEXIST: 'file exists',
-  EISDIR: 'is a directory',
-  ENOTDIR: 'not a directory',
-};
-
-/** The words for an `errno` of a file operation: `open web.yaml: no such file or directory`. */
-export function systemText(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
-  const { code, path, syscall } = error as NodeJS.ErrnoException;
-  const words = code === undefined ? undefined : FILE_FAULTS[code];
-  if (words !== undefined && path !== undefined) return `${syscall ?? 'open'} ${path}: ${words}`;
-  return (error.message || error.name).split('\n')[0] ?? error.name;
 }

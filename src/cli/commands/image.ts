@@ -59,7 +59,7 @@ async function push(name: string, flags: NamespaceFlags & { archive?: string }, 
   const { archive: file } = flags;
   const archive = file === '-' ? context.stdin : file === undefined ? undefined : await openArchive(file);
   const source = archive ? { archive } : { docker: name.split('/').at(-1)?.includes(':') ? name : `${name}:${tag}` };
-  const { pushImage } = await import('../images/push.js');
+  const { pushImage } = await import('../../compose/images/push.js');
   const { image, blobs, sentBlobs, sentBytes } = await pushImage(
     client.connection,
     source,

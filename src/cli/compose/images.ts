@@ -8,7 +8,7 @@ import { objectName } from '../../compose/translate/names.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText } from '../failure.js';
 import { builderOf } from '../git/settings.js';
-import { pushImage } from '../images/push.js';
+import { pushImage } from '../../compose/images/push.js';
 import { printable } from '../printers/printable.js';
 import { OWN_ARCH } from '../release-archives.js';
 import type { BuildFlags } from './build-flags.js';
@@ -61,9 +61,11 @@ export async function buildImages(
   { project, deployed, flags }: { project: Project; deployed: DeployedProject; flags: BuildFlags },
   context: CliContext,
 ): Promise<Map<string, string>> {
-  const [images, { http, client }] = [new Map<string, string>(), deployed];
+  const { http, client } = deployed;
+  const images = new Map<string, string>();
   if (builds.length === 0) return images;
-  const [nodes, builder] = [await architecturesOf(http), await builderFor(deployed, flags, context)];
+  const nodes = await architecturesOf(http);
+  const builder = await builderFor(deployed, flags, context);
   const more = [...(flags.again?.noCache ? ['--no-cache'] : []), ...(flags.again?.pull ? ['--pull'] : [])];
   for (const build of builds) {
     const { service } = build;

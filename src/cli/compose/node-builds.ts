@@ -9,9 +9,10 @@ import type { HttpClient } from '../../client/http-client.js';
 import { planBuild, type BuildPlan } from '../../compose/build/plan.js';
 import type { Project } from '../../compose/read/project.js';
 import type { CliContext } from '../context.js';
+import { DeployError } from '../../compose/deploy/environment.js';
 import { CliError, systemText } from '../failure.js';
-import { buildBeside, holderOf, untilRunning, type BuildDeps, type Builder } from '../images/node-build.js';
-import type { Pushed } from '../images/push.js';
+import { buildBeside, holderOf, untilRunning, type BuildDeps, type Builder } from '../../compose/images/node-build.js';
+import type { Pushed } from '../../compose/images/push.js';
 import { printable } from '../printers/printable.js';
 import { diskBuildFiles } from './build-context.js';
 import type { BuildFlags } from './build-flags.js';
@@ -55,7 +56,8 @@ function planOf(service: string, project: Project, again: BuildFlags['again']): 
       `${service}: its context has ${bytesText(bytes)}, and a node takes ${bytesText(MAX_CONTEXT_BYTES)}; ` +
         'list what the build does not need in .dockerignore',
     );
-  const [noCache, pull] = [options.noCache || again?.noCache === true, options.pull || again?.pull === true];
+  const noCache = options.noCache || again?.noCache === true;
+  const pull = options.pull || again?.pull === true;
   return { ...plan, options: { ...options, noCache, pull } };
 }
 
@@ -88,7 +90,8 @@ export async function buildOnNode(
     await untilRunning(client, clock, pod);
     return await whenFree({ connection: http.connection, clock, log, check }, { ...builder, pod }, repository, plan);
   } catch (cause) {
-    if (cause instanceof CliError) throw new CliError(printable(cause.message), 1, { cause });
+    if (cause instanceof CliError || cause instanceof DeployError)
+      throw new CliError(printable(cause.message), 1, { cause });
     throw new CliError(`${service}: cannot build on ${builder.node}: ${printable(systemText(cause))}`, 1, { cause });
   } finally {
     // A pod that cannot be deleted now ends by itself, and the failure that matters is the build's.

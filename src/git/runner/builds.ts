@@ -4,9 +4,10 @@ import { CLUSTER_REGISTRY, parseRepository } from '../../api/registry/names.js';
 import { REGISTRY_ROOT } from '../../api/registry/paths.js';
 import { PODS } from '../../api/resource.js';
 import { objectName } from '../../api/skein/compose-names.js';
-import { CliError, systemText } from '../../cli/failure.js';
-import { NoRoomError } from '../../cli/images/archive.js';
-import { buildBeside, BuildFailed, holderOf, untilRunning } from '../../cli/images/node-build.js';
+import { systemText } from '../../base/system-text.js';
+import { DeployError } from '../../compose/deploy/environment.js';
+import { NoRoomError } from '../../compose/images/archive.js';
+import { buildBeside, BuildFailed, holderOf, untilRunning } from '../../compose/images/node-build.js';
 import { ProjectClient } from '../../compose/deploy/project-client.js';
 import { unlessMissing } from '../source.js';
 import type { BuildPlan } from './build-plan.js';
@@ -15,7 +16,7 @@ import type { Run } from './context.js';
 const BUILD_LABEL = 'git.skein.dev/build';
 
 /** The node is away, full or busy, so a later try may succeed. */
-export class BuilderUnavailable extends CliError {}
+export class BuilderUnavailable extends DeployError {}
 
 export async function isInRegistry({ source }: Run, image: string): Promise<boolean> {
   const path = REGISTRY_ROOT + image.slice(CLUSTER_REGISTRY.length + 1).replace(':latest@', '/manifests/');
@@ -30,8 +31,9 @@ export async function buildImage(
   log: (text: string) => void,
 ): Promise<string> {
   const { source, settings, clock, confirm } = run;
-  const [builder, repository] = [settings.build, parseRepository(`${namespace}/${objectName(plan.service)}`)];
-  if (!builder || !repository) throw new CliError(`${plan.service} cannot be built`);
+  const builder = settings.build;
+  const repository = parseRepository(`${namespace}/${objectName(plan.service)}`);
+  if (!builder || !repository) throw new DeployError(`${plan.service} cannot be built`);
   const client = new ProjectClient(source.client, clock, source.name, namespace, confirm);
   const pod = holderOf(namespace, builder, { [BUILD_LABEL]: 'true' });
   async function discard(): Promise<void> {
@@ -49,7 +51,7 @@ export async function buildImage(
   } catch (cause) {
     if (cause instanceof BuildFailed || cause instanceof NoRoomError || (cause instanceof ApiError && cause.code < 429))
       throw cause;
-    throw new BuilderUnavailable(`${plan.service}: cannot build on ${builder.node}: ${systemText(cause)}`, 1, {
+    throw new BuilderUnavailable(`${plan.service}: cannot build on ${builder.node}: ${systemText(cause)}`, {
       cause,
     });
   } finally {

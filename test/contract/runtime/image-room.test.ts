@@ -5,7 +5,7 @@ import { dirname } from 'node:path';
 import { Readable } from 'node:stream';
 import { pack } from 'tar-stream';
 import { makeLargeTemporary } from '../../../src/base/directories.js';
-import { prepareImage } from '../../../src/cli/images/archive.js';
+import { prepareImage } from '../../../src/compose/images/archive.js';
 
 describe('the room for an image that is pushed', () => {
   let directory: string;

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { BUILDS_PREFIX, DOCKERFILE } from '../../../src/api/skein/builds.js';
 import { tarOf } from '../../../src/base/tar.js';
-import { holderOf } from '../../../src/cli/images/node-build.js';
+import { holderOf } from '../../../src/compose/images/node-build.js';
 import type { BuildLab } from '../../e2e/harness/builds.js';
 import { until } from '../../e2e/harness/git.js';
 import { commandLine, MAIN } from '../../e2e/harness/program.js';

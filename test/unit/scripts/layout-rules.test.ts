@@ -55,6 +55,7 @@ describe('the rule for the import table', () => {
       /admin must not .* features\/backups\/peer/,
     );
     assert.match(tableProblems({ ...table, 'features/backups': ['agent'] }).join(), /backups must not .* agent/);
+    assert.match(tableProblems({ ...table, git: ['cli/failure.js'] }).join(), /git must not .* cli/);
   });
 });
 

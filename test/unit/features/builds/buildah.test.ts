@@ -7,7 +7,7 @@ import { buffer } from 'node:stream/consumers';
 import { parseDockerfile } from '../../../../src/api/dockerfile/parse.js';
 import { LeadingLines } from '../../../../src/base/leading-lines.js';
 import { tarOf } from '../../../../src/base/tar.js';
-import { prepareImage } from '../../../../src/cli/images/archive.js';
+import { prepareImage } from '../../../../src/compose/images/archive.js';
 import { failureIn } from '../../../../src/features/builds/buildah/buildah.js';
 import { surplusCaches } from '../../../../src/features/builds/buildah/caches.js';
 import { forBuildah } from '../../../../src/features/builds/buildah/dockerfile.js';

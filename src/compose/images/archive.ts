@@ -10,7 +10,7 @@ import { extract } from 'tar-stream';
 import { OCI_MANIFEST, type Descriptor } from '../../api/registry/manifest.js';
 import { isRecord } from '../../base/is-record.js';
 import { errorText } from '../../base/log.js';
-import { CliError } from '../failure.js';
+import { DeployError } from '../deploy/environment.js';
 
 const MAX_ENTRIES = 10_000;
 const MAX_INDEX_BYTES = 1024 * 1024;
@@ -33,9 +33,9 @@ type Layer = Descriptor & { readonly mediaType: string };
 /** Layers that the registry has, by diff ID. An archive need not hold them. */
 export type KnownLayers = ReadonlyMap<string, Layer>;
 
-export class NoRoomError extends CliError {}
+export class NoRoomError extends DeployError {}
 
-const invalid = (why: string) => new CliError(`this is not an archive of one image, as docker save writes it: ${why}`);
+const invalid = (why: string) => new DeployError(`this is not an archive of one image, as docker save writes it: ${why}`);
 const isFull = (error: unknown) => ['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '');
 const isGzip = (head: Buffer) => head[0] === 0x1f && head[1] === 0x8b;
 const isZstd = (head: Buffer) => head.length >= 4 && head.readUInt32LE() === 0xfd2fb528;
@@ -54,13 +54,15 @@ async function peek(source: Readable): Promise<[Buffer, Readable]> {
 
 /** Returns where an entry's content is. Files get numbers for names, so no entry's name becomes a path. */
 async function unpack(archive: Readable, directory: string): Promise<(name: unknown) => string> {
-  const [files, links] = [new Map<string, string>(), new Map<string, string>()];
+  const files = new Map<string, string>();
+  const links = new Map<string, string>();
   const entries = extract();
   const [head, whole] = await peek(archive);
   const feeding = isGzip(head) ? pipeline(whole, createGunzip(), entries) : pipeline(whole, entries);
   const reading = (async () => {
     for await (const entry of entries) {
-      const [name, { type, linkname }] = [posix.normalize(entry.header.name), entry.header];
+      const name = posix.normalize(entry.header.name);
+      const { type, linkname } = entry.header;
       if (files.size + links.size >= MAX_ENTRIES) throw new Error(`it has more than ${MAX_ENTRIES} entries`);
       if (type === 'symlink') links.set(name, posix.join(posix.dirname(name), linkname ?? ''));
       if (type !== 'file' || files.has(name)) entry.resume();
@@ -114,7 +116,7 @@ export async function prepareImage(
     return await convert(archive, directory, known);
   } catch (cause) {
     if (!isFull(cause)) throw cause;
-    throw new NoRoomError(`${dirname(directory)} has no room for the image: free some, or set TMPDIR`, 1, { cause });
+    throw new NoRoomError(`${dirname(directory)} has no room for the image: free some, or set TMPDIR`, { cause });
   }
 }
 

@@ -23,9 +23,9 @@ import { LeadingLines } from '../../base/leading-lines.js';
 import { safeSuffix, systemRandom } from '../../base/random.js';
 import { tarOf } from '../../base/tar.js';
 import type { HttpConnection } from '../../client/http-connection.js';
-import type { BuildPlan } from '../../compose/build/plan.js';
-import { POLL_MS, type ProjectClient } from '../../compose/deploy/project-client.js';
-import { CliError } from '../failure.js';
+import type { BuildPlan } from '../build/plan.js';
+import { POLL_MS, type ProjectClient } from '../deploy/project-client.js';
+import { DeployError } from '../deploy/environment.js';
 import type { KnownLayers } from './archive.js';
 import { pushImage, type Pushed, type PushTarget } from './push.js';
 
@@ -42,7 +42,7 @@ const isConfig = record({ rootfs: record({ diff_ids: listOf(isText) }) });
 export type Builder = NonNullable<GitSettings['build']>;
 
 /** Another try would fail again. */
-export class BuildFailed extends CliError {}
+export class BuildFailed extends DeployError {}
 
 export interface BuildDeps {
   readonly connection: HttpConnection;

@@ -6,13 +6,13 @@ import { createReadStream } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { makeLargeTemporary } from '../../base/directories.js';
+import { systemText } from '../../base/system-text.js';
 import { ApiError } from '../../api/errors.js';
 import { OCI_MANIFEST } from '../../api/registry/manifest.js';
 import { CLUSTER_REGISTRY, type Repository } from '../../api/registry/names.js';
 import { REGISTRY_ROOT } from '../../api/registry/paths.js';
 import type { HttpConnection } from '../../client/http-connection.js';
-import type { CliContext } from '../context.js';
-import { CliError, systemText } from '../failure.js';
+import { DeployError } from '../deploy/environment.js';
 import { NoRoomError, prepareImage, type KnownLayers, type PreparedImage } from './archive.js';
 
 export interface PushTarget {
@@ -33,10 +33,10 @@ export interface Pushed {
   readonly sentBytes: number;
 }
 
-async function prepareFromDocker(name: string, directory: string, env: CliContext['env']): Promise<PreparedImage> {
+async function prepareFromDocker(name: string, directory: string, env: NodeJS.ProcessEnv): Promise<PreparedImage> {
   const docker = spawn('docker', ['save', '--', name], { env, stdio: ['ignore', 'pipe', 'pipe'] });
   await once(docker, 'spawn').catch((cause: unknown) => {
-    throw new CliError(`cannot run docker: ${systemText(cause)}; without it, give --archive`, 1, { cause });
+    throw new DeployError(`cannot run docker: ${systemText(cause)}; without it, give --archive`, { cause });
   });
   let errors = '';
   docker.stderr.setEncoding('utf8').on('data', (text: string) => (errors = (errors + text).slice(-2000)));
@@ -44,7 +44,7 @@ async function prepareFromDocker(name: string, directory: string, env: CliContex
   // A lack of room also ends docker, whose message would hide the cause.
   if (prepared.status === 'rejected' && prepared.reason instanceof NoRoomError) throw prepared.reason;
   if (closed.status === 'fulfilled' && closed.value[0] !== 0 && errors !== '')
-    throw new CliError(`docker save: ${errors.trim()}`);
+    throw new DeployError(`docker save: ${errors.trim()}`);
   if (prepared.status === 'rejected') throw prepared.reason;
   return prepared.value;
 }
@@ -64,7 +64,8 @@ async function send(
         throw error;
       },
     );
-  let [sentBlobs, sentBytes] = [0, 0];
+  let sentBlobs = 0;
+  let sentBytes = 0;
   for (const { digest, size, path } of blobs) {
     if (await isPresent(digest)) continue;
     const upload = {
@@ -98,11 +99,11 @@ export async function pushImage(
   connection: HttpConnection,
   source: PushSource,
   target: PushTarget,
-  { env }: Pick<CliContext, 'env'>,
+  { env }: { readonly env: NodeJS.ProcessEnv },
 ): Promise<Pushed> {
   await connection.request({ path: REGISTRY_ROOT }).catch((cause: unknown) => {
     if (cause instanceof ApiError && cause.code === 404)
-      throw new CliError('this peer has no registry: upgrade it first', 1, { cause });
+      throw new DeployError('this peer has no registry: upgrade it first', { cause });
     throw cause;
   });
   const directory = await makeLargeTemporary('skein-push-');
