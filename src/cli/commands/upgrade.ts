@@ -13,6 +13,7 @@ import type { UpgradeState } from '../../installation/upgrade.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
+import { renewRunners } from '../git/renewal.js';
 import { whileUpgrading } from '../maintenance-mark.js';
 import { connectToPeer, connectToWorker } from '../peer-client.js';
 import { openRelease, type Archive } from '../release-archives.js';
@@ -112,6 +113,7 @@ async function upgradeAll(archives: readonly Archive[], flags: ConnectionFlags, 
   const skipped = workers.flatMap(({ name, ready }) => (ready ? [] : [name]));
   if (skipped.length > 0) say(`not ready, and not upgraded: ${skipped.join(', ')}; run this again when they are back`);
   else if (workers.length > 0) say('all workers run the new build');
+  await renewRunners(client, say);
 }
 
 /** The first worker is upgraded alone, so that a build that fails on workers reaches only one. Pure. */

@@ -27,6 +27,7 @@ import { checkDeployed, Follower, pendingIn } from './follow.js';
 import { checkNamespace, grant, namespacesOf, revoke } from './namespaces.js';
 import { clusterRights, needsClusterRights, POD_SECURITY, runnerObjects } from './objects.js';
 import { parseAddress } from '../../git/repository/remote.js';
+import { clusterRelease } from './renewal.js';
 import { exceptionsOf } from './running.js';
 import { isSameServer, keysOf, settingsOf, type AddFlags } from './settings.js';
 import { type GitSource, type Keys } from '../../git/source.js';
@@ -61,8 +62,7 @@ async function install(
   await source.apply(SECRETS, { metadata: { namespace, name: KEYS }, data: Object.fromEntries(entries) });
   if (!before) await source.apply(CONFIGMAPS, { metadata: { namespace, name: SETTINGS }, data: dataOf(settings) });
   const requested = await source.request(settings);
-  const { gitVersion } = await client.connection.json<{ gitVersion: string }>({ path: '/version' });
-  for (const wanted of runnerObjects(name, gitVersion)) await source.apply(...wanted);
+  for (const wanted of runnerObjects(name, await clusterRelease(client))) await source.apply(...wanted);
   return requested;
 }
 
@@ -74,7 +74,8 @@ async function reach(
   flags: AddFlags,
   context: CliContext,
 ): Promise<GitStatus> {
-  const [{ clock, stdout }, { protocol, host }] = [context, parseAddress(settings.url)];
+  const { clock, stdout } = context;
+  const { protocol, host } = parseAddress(settings.url);
   let status = await follower.answerTo(settings);
   const hostKey = status.failure?.hostKey;
   if (hostKey !== undefined) {
@@ -170,12 +171,14 @@ export async function add(
   flags: AddFlags,
   context: CliContext,
 ): Promise<void> {
-  const [{ name, namespace }, { stdout, stderr }] = [source, context];
+  const { name, namespace } = source;
+  const { stdout, stderr } = context;
   const home = (await source.find(NAMESPACES, '', namespace))?.metadata;
   if (home && home.labels?.[RUNNER_LABEL] !== name)
     throw new CliError(`the namespace ${namespace} is in use; choose another name`);
   if (home?.deletionTimestamp) throw new CliError(`${name} is still being removed; try again in a moment`);
-  const [before, stored] = [await source.findSettings(), await source.keys()];
+  const before = await source.findSettings();
+  const stored = await source.keys();
   const url = given ?? before?.url;
   if (url === undefined) throw new UsageError(`${name} is a new source, so it needs the address of its repository`);
   const wanted = settingsOf(url, flags, before);

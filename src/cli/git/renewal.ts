@@ -1,0 +1,46 @@
+/** A runner has the release that its node ran when it started, so the end of an upgrade replaces it. */
+import { isForbidden } from '../../api/errors.js';
+import { releaseOf } from '../../api/features/version.js';
+import { DEPLOYMENTS, NAMESPACES, NODES } from '../../api/resource.js';
+import { RUNNER, RUNNER_LABEL } from '../../api/skein/git-sources.js';
+import { errorText } from '../../base/log.js';
+import { packageVersion } from '../../platform/host/package-version.js';
+import { printable } from '../../base/printable.js';
+import type { HttpClient } from '../../client/http-client.js';
+import { unless } from '../../compose/deploy/project-client.js';
+import { GitSource } from '../../git/source.js';
+import { RELEASE } from './objects.js';
+
+/** The releases that the nodes run. For a user who may not list them, that of the command line must do. */
+export async function clusterRelease(client: HttpClient): Promise<string> {
+  const nodes = await client.list(NODES).catch(unless(isForbidden));
+  const releases = nodes?.items.flatMap(({ status }) => releaseOf(status?.nodeInfo?.kubeletVersion) ?? []);
+  return releases ? [...new Set(releases)].sort().join() : packageVersion();
+}
+
+/** Resolves with what has become of the runner, unless it needs nothing. */
+async function renew(source: GitSource, release: string): Promise<string | undefined> {
+  const { client, namespace } = source;
+  const runner = await source.find(DEPLOYMENTS, namespace, RUNNER);
+  if (!runner || runner.spec?.template.metadata?.annotations?.[RELEASE] === release) return undefined;
+  // A runner of release 0.4.0 does not record its deployment, so its successor could take back only a part.
+  if ((await source.status()).deployments.some(({ result }) => result === 'Deploying'))
+    return `is deploying, and keeps its release until you repeat skein git add ${source.name}`;
+  const template = { metadata: { annotations: { [RELEASE]: release } } };
+  await client.patch(DEPLOYMENTS, namespace, RUNNER, 'merge', { spec: { template } });
+  return 'restarts with the new release';
+}
+
+/** A failure is only reported, because the machines are upgraded and earlier runners work with them. */
+export async function renewRunners(client: HttpClient, say: (line: string) => void): Promise<void> {
+  try {
+    const release = await clusterRelease(client);
+    for (const { metadata } of (await client.list(NAMESPACES, { labelSelector: RUNNER_LABEL })).items) {
+      const source = new GitSource(client, metadata.labels?.[RUNNER_LABEL] ?? '');
+      const outcome = source.namespace === metadata.name ? await renew(source, release) : undefined;
+      if (outcome) say(`the runner of the Git source ${source.name} ${outcome}`);
+    }
+  } catch (error) {
+    say(`Git runners may keep their release until you repeat skein git add: ${printable(errorText(error))}`);
+  }
+}
