@@ -15,3 +15,6 @@ export function isReady(
 ): boolean {
   return readyCondition(object)?.status === 'True';
 }
+
+/** Says of a pod's readiness that it was not its kubelet who judged. */
+export const NOT_ANSWERING = 'PodNotAnswering';

@@ -16,7 +16,7 @@ import type { Environment } from './environment.js';
 import type { Observed } from './observe.js';
 import type { Session } from './session.js';
 
-/** A machine that is down never answers. */
+/** A machine that has only just gone down is not yet known to be lost. */
 const READING_MS = 60_000;
 const UNKNOWN_PATHS = "its image's VOLUMEs, if there are any,";
 
@@ -40,7 +40,8 @@ export function reachesTrash(service: string, { machines, trashNodes }: Observed
 }
 
 function inspectionOf(key: string, own: Container, { spec }: Pod): Inspection {
-  const [reference, { nodeName, securityContext } = {}] = [own.image ?? '', spec];
+  const reference = own.image ?? '';
+  const { nodeName, securityContext } = spec ?? {};
   const specs = [inspectionSpec(reference, 'IfNotPresent', own, { nodeName, securityContext })];
   return { wish: { service: key, reference, pull: 'missing' }, isPulled: false, specs, isOptional: true };
 }

@@ -10,7 +10,7 @@ import { mayHoldData } from '../translate/binds.js';
 import { recordedImages } from '../translate/images.js';
 import { objectName } from '../translate/names.js';
 import { identityOf, type ServicePlan } from '../translate/translate.js';
-import { containersOf, hasFailed, isData, serviceOf, templateOf } from './changes.js';
+import { containersOf, hasFailed, hasFinished, isData, serviceOf, templateOf } from './changes.js';
 import { restorable } from './restorable.js';
 import { originOf, withOrigin } from './origins.js';
 
@@ -51,12 +51,16 @@ export function editsOf(service: ServicePlan, live: KubeObject, existing: readon
   const edits = new Set<Edit>();
   const noted = originOf(live)?.definition;
   if (noted !== undefined && noted !== originOf(service.workload)?.definition) edits.add('definition');
+  // A Job that has finished is on no network any more.
+  const networks = hasFinished(live) ? undefined : originOf(live)?.networks;
+  if (networks !== undefined && networks !== originOf(service.workload)?.networks) edits.add('definition');
   for (const { service: key, reference } of service.images) {
     const [was, is] = [live, service.workload].map((one) =>
       containersOf(one).find(({ name }) => name === objectName(key)),
     );
     if (!was || !is) return edits.add('definition');
-    const [old, now] = [inputsOf(live, was, existing), inputsOf(service.workload, is, service.objects)];
+    const old = inputsOf(live, was, existing);
+    const now = inputsOf(service.workload, is, service.objects);
     const programOf = ({ command = [], args = [], workingDir = '' }: Container) => [command, args, workingDir];
     const isRemounted = [...old.storage].some(([place, source]) => (now.storage.get(place) ?? source) !== source);
     if (isRemounted || (noted === undefined && !sameJson(programOf(was), programOf(is)))) edits.add('definition');

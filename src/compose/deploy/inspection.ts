@@ -4,7 +4,7 @@
  * they do for the service.
  */
 import { IMAGE_INSPECTED, INSPECT_IMAGE, parseImageReport, type ImageReport } from '../../api/skein/image-settings.js';
-import { isReady } from '../../api/readiness.js';
+import { isReady, NOT_ANSWERING, readyCondition } from '../../api/readiness.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
 import type { Container, Pod, PodSpec } from '../../api/types/core-v1.js';
 import { safeSuffix } from '../../base/random.js';
@@ -82,6 +82,10 @@ export function inspectionSpec(
 
 const nodesOf = (service: string, pods: readonly Pod[]) =>
   new Set(pods.filter((one) => serviceOf(one) === service && isReady(one)).map(({ spec }) => spec?.nodeName));
+
+/** A pod that is only unhealthy says nothing about its machine. */
+const isLost = (node: string | undefined, pods: readonly Pod[]) =>
+  pods.some((one) => one.spec?.nodeName === node && readyCondition(one)?.reason === NOT_ANSWERING);
 
 /** Plans inspections of the images that are new, or whose tags are to be resolved again. */
 export function planInspections(
@@ -216,7 +220,8 @@ export async function inspectImages(
         }
         const isPending =
           outcome.type === 'waiting' || (outcome.type === 'unscheduled' && nowMs - sinceMs < SCHEDULING_MS);
-        if (isPending && nowMs - startMs <= timeoutMs) continue;
+        const isInVain = inspection.isOptional === true && isLost(node, pods);
+        if (isPending && !isInVain && nowMs - startMs <= timeoutMs) continue;
         if ((isPending || outcome.type === 'failed') && !inspection.isOptional) {
           const text = outcome.type === 'failed' ? outcome.text : `timed out while ${reference} is being pulled`;
           const mayPass = outcome.type !== 'failed' || outcome.isUnpulled;

@@ -19,10 +19,10 @@ import { originOf, withOrigins } from './origins.js';
 import { foreignWorkloads } from './orphans.js';
 import { removedBy } from './plan.js';
 import { isWorkload } from './project-client.js';
+import { forgetRecords } from './record-secrets.js';
 import { deployedImages, type Source } from './resolve.js';
 import { refuseDuringRewind } from './rewind-record.js';
 import { deploy } from './up.js';
-import { forgetVersions } from './versions.js';
 
 export interface LifecycleRequest {
   /** None means all. */
@@ -52,15 +52,17 @@ export const down = (unlocked: Session, request: LifecycleRequest): Promise<void
     for (const pod of machines.pods.filter(isInspection)) await client.discard(pod);
     if (existing.length === 0 && !machines.pods.some(({ metadata }) => metadata.labels?.[ONE_OFF_LABEL])) {
       report.warning(`The namespace ${client.namespace} has nothing of the project ${printable(client.project)}.\n`);
-      return forgetVersions(client);
+      return forgetRecords(client);
     }
     const named = request.services.length > 0 ? workloadsNamed(client, existing, request.services) : [];
     const intent = { ...request, command: 'down', project: sourceOf(request, observed)?.project };
     const plan = planDown(observed, { ...intent, named });
     await check(session, plan, observed, intent);
+    // To take back an interrupted deployment would bring back what is removed here.
+    await forgetRecords(client, 'deployment');
     await execute(session, plan, observed);
     const removed = removedBy(plan);
-    if (existing.filter(isWorkload).every((one) => removed.includes(one))) await forgetVersions(client);
+    if (existing.filter(isWorkload).every((one) => removed.includes(one))) await forgetRecords(client);
   });
 
 async function select({ client }: Session, request: LifecycleRequest, command: string) {

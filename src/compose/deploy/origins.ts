@@ -20,6 +20,8 @@ const originSchema = z.object({
   commit: z.object({ id: z.string(), inputs: z.string() }).optional(),
   /** The hash of what the files say about a workload's services. */
   definition: z.string().optional(),
+  /** On a Job: the hash of what the files say about its networks. */
+  networks: z.string().optional(),
   /** By the names of the services' objects. */
   dependencies: z.array(z.object({ service: z.string(), condition })).optional(),
   mustFinish: z.boolean().optional(),
@@ -62,11 +64,20 @@ function canonical({ value }: Tree, key = ''): unknown {
 /** The storage of a service that is not the project's, and does not move with it: a machine's paths, and devices. */
 function outsideStorageOf(service: Tree, { model, directory }: Project): unknown[] {
   return itemsOf(child(service, 'volumes'), 'volumes').flatMap((mount) => {
-    const [type, source] = [textAt(mount, 'type'), textAt(mount, 'source')];
+    const type = textAt(mount, 'type');
+    const source = textAt(mount, 'source');
     const options = type === 'volume' && child(child(child(model, 'volumes'), source), 'driver_opts');
     if (options) return [[source, canonical(options)]];
     const isOutside = textAt(mount, RELATIVE) !== 'true' && `${posix.relative(directory, source)}/`.startsWith('../');
     return type === 'bind' && isOutside ? [[source, textAt(child(mount, 'x-skein'), 'socket')]] : [];
+  });
+}
+
+function networksOf(service: Tree, { model }: Project): unknown[] {
+  const keys = keysOf(child(service, 'networks')).sort();
+  return (keys.length > 0 ? keys : ['default']).map((key) => {
+    const definition = child(child(model, 'networks'), key);
+    return isEntries(definition?.value) ? canonical(definition) : [];
   });
 }
 
@@ -78,7 +89,17 @@ export function withOrigins(translation: Translation, project: Project): Transla
       written.flatMap((tree) => [canonical(UNHASHED.reduce(without, tree)), ...outsideStorageOf(tree, project)]),
     );
     const dependencies = one.dependencies.map((other) => ({ ...other, service: objectName(other.service) }));
-    const origin = { directory, paths: [...paths], commit, definition, dependencies, mustFinish: one.mustFinish };
+    const networks =
+      one.workload.kind === 'Job' ? shortHash(written.map((tree) => networksOf(tree, project))) : undefined;
+    const origin = {
+      directory,
+      paths: [...paths],
+      commit,
+      definition,
+      networks,
+      dependencies,
+      mustFinish: one.mustFinish,
+    };
     return { ...one, workload: withOrigin(one.workload, origin) };
   });
   const claims = translation.claims.map((one) => ({ ...one, object: withOrigin(one.object, { directory }) }));

@@ -13,7 +13,7 @@ import {
 import type { Machines } from '../translate/options.js';
 import { overlap } from '../translate/placement.js';
 import { identityOf, type ServicePlan, type Translation } from '../translate/translate.js';
-import { containersOf, hasFailed, serviceOf, storageOf, templateOf, type Changes } from './changes.js';
+import { containersOf, hasFailed, isData, serviceOf, storageOf, templateOf, type Changes } from './changes.js';
 import { dataPathsOf, homesOf, tiedNodesOf } from './machines.js';
 import { originOf } from './origins.js';
 import { isWorkload } from './project-client.js';
@@ -112,10 +112,10 @@ export function withoutRiskyJobs(version: Version, existing: readonly KubeObject
 
 /**
  * Whether the project differs from the version that these changes would restore. A Job that has failed and a changed
- * number of replicas do not count, because they need no `up`.
+ * number of replicas do not count, because they need no `up`. Nor do variables and files that nothing uses.
  */
 export const differs = ({ changed, obsolete }: Changes): boolean =>
-  obsolete.length > 0 ||
+  obsolete.some((one) => !isData(one)) ||
   [...changed.values()].some(({ live, fields }) => !live || fields.some(({ path }) => path !== 'spec.replicas'));
 
 /**
@@ -126,7 +126,8 @@ export function staleHomes({ services }: Translation, leaving: readonly KubeObje
   const current = homesOf(machines.pods).filter(({ service }) => leaving.some((one) => serviceOf(one) === service));
   return services.flatMap(({ name, workload, images }) => {
     const spec = templateOf(workload)?.spec;
-    const [paths, nodes] = [dataPathsOf(spec), tiedNodesOf(spec)];
+    const paths = dataPathsOf(spec);
+    const nodes = tiedNodesOf(spec);
     if (images.length === 0 || workload.kind === 'DaemonSet') return [];
     const recorded = machines.homes.filter(({ service }) => objectName(service) === serviceOf(workload));
     const sharing = [...current, ...recorded].filter((home) => overlap(home.paths, paths));

@@ -4,6 +4,7 @@ import type { Pod } from '../../api/types/core-v1.js';
 import { printable } from '../../base/printable.js';
 import { objectsOf, type Translation } from '../translate/translate.js';
 import { changesText, claimsOf, planChanges } from './changes.js';
+import { readInterrupted, type Interrupted } from './deployment-record.js';
 import { DeployError, refuse } from './environment.js';
 import { check, execute } from './execute.js';
 import { republishedHosts } from './exposure.js';
@@ -12,13 +13,14 @@ import { inspectImages, planInspections } from './inspection.js';
 import { withLock } from './lock.js';
 import { missingClaims, observe, type Observed } from './observe.js';
 import type { ProjectClient } from './project-client.js';
+import { forgetRecords } from './record-secrets.js';
 import { readRewind, unfinishedText, type RewindRecord } from './rewind-record.js';
 import { startUsers } from './rewind-users.js';
 import { finishRewind, planRewind, QUESTION, resumed, rewindVolumes, type Consent } from './rewind.js';
 import { differs, staleHomes, translationOf, withoutRiskyJobs } from './rollback-plan.js';
 import { endedBy } from './rules.js';
 import { planUpdate } from './update-plan.js';
-import { UpdatePoint } from './update-point.js';
+import { update } from './update.js';
 import { readVersions, recordVersion, type Version } from './versions.js';
 import type { Session } from './session.js';
 
@@ -33,10 +35,17 @@ export interface RollbackRequest {
 const changesFor = (client: ProjectClient, { others }: Version, to: Translation, existing: readonly Stored[]) =>
   planChanges(client, to, existing, { disabled: new Set(others), scratch: client.namespace });
 
-/** After an `up` that did not finish, the previous successful one is the last that was recorded. */
-async function chooseVersion(client: ProjectClient, existing: readonly Stored[]) {
+/**
+ * An interrupted `rollback` keeps its version. After an `up` that did not finish, or a change by other means, the
+ * previous successful one is the last that was recorded.
+ */
+async function chooseVersion(client: ProjectClient, existing: readonly Stored[], interrupted: Interrupted | undefined) {
   const [last, previous] = await readVersions(client);
-  const isLast = last !== undefined && differs(await changesFor(client, last, translationOf(last), existing));
+  const target = interrupted?.target;
+  const isLast =
+    target?.isLast ??
+    (last !== undefined &&
+      (interrupted !== undefined || differs(await changesFor(client, last, translationOf(last), existing))));
   const version = isLast ? last : previous;
   if (version) return { version, isLast };
   const where = `the project ${printable(client.project)} in the namespace ${client.namespace}`;
@@ -81,6 +90,7 @@ async function returnWithData(session: Session, whole: Version, chosen: RewindRe
   const record = await rewindVolumes(session, chosen);
   const isLast = record.version?.isLast === true;
   async function start(): Promise<void> {
+    await forgetRecords(client, 'deployment');
     const observed = await observe(client);
     const { plan, translation } = await planReturn(session, whole, observed, rerun);
     await execute(session, plan, observed);
@@ -97,7 +107,7 @@ const doneText = ({ project }: ProjectClient) =>
 
 async function returnToVersion(session: Session, request: RollbackRequest): Promise<void> {
   const { client, report } = session;
-  const { rerun = [], approveData } = request;
+  const { approveData } = request;
   const observed = await observe(client);
   const { existing, machines, claims } = observed;
   refuseUnfinished(claims);
@@ -108,9 +118,18 @@ async function returnToVersion(session: Session, request: RollbackRequest): Prom
     return request.dryRun
       ? undefined
       : finishRewind(session, () => startUsers(session, begun), doneText(client).trimEnd());
+  const found = begun ? undefined : await readInterrupted(client, observed);
+  if (found?.isRecorded && !approveData) {
+    report.progress('Finishing the rollback that was interrupted.\n');
+    if (request.dryRun) return;
+    await forgetRecords(client, 'deployment');
+    return report.progress(doneText(client));
+  }
+  const interrupted = found?.isRecorded ? undefined : found;
   const { version: whole, isLast } = await (begun?.version
     ? versionOf(client, begun.version)
-    : chooseVersion(client, existing));
+    : chooseVersion(client, existing, interrupted));
+  const rerun = [...(request.rerun ?? []), ...(interrupted?.target?.jobs ?? [])];
   const { version, leftOut, translation, changes, plan } = await planReturn(session, whole, observed, rerun);
   const why = isLast ? 'The project has changed since its last successful up. ' : '';
   report.progress(`${why}Returning to the version of ${printable(version.time)}.\n`);
@@ -142,8 +161,14 @@ async function returnToVersion(session: Session, request: RollbackRequest): Prom
   }
   report.progress('Data in volumes is not rolled back.\n');
   if (request.dryRun) return;
-  await execute(session, plan, observed, 'always', await UpdatePoint.of(session, plan, observed));
-  await recordVersion(client, translation.services, session, { replacesLast: isLast });
+  const jobs = version.services.filter(({ workload }) => workload.kind === 'Job').map(({ name }) => name);
+  const runs = (name: string) =>
+    plan.steps.some((one) => one.name === name && one.operations.some(({ type }) => type === 'apply'));
+  await update(session, plan, observed, {
+    undo: 'always',
+    target: { isLast, jobs: jobs.filter(runs) },
+    recordVersion: () => recordVersion(client, translation.services, session, { replacesLast: isLast }),
+  });
   report.progress(doneText(client));
 }
 

@@ -19,7 +19,7 @@ import { reasonToKeep } from './down-plan.js';
 import { editsOf } from './edits.js';
 import { dataPathsOf, tiedNodesOf } from './machines.js';
 import type { Observed } from './observe.js';
-import { operationsOf, removedBy, type Plan } from './plan.js';
+import { operationsOf, removedBy, type Plan, type Step } from './plan.js';
 import { statusesOf } from './progress.js';
 import { isClaim, isWorkload } from './project-client.js';
 import { sharingText } from './restored-copy.js';
@@ -169,11 +169,15 @@ const AT_ONCE_MS = 5_000;
 
 /**
  * Why a failed plan must not be taken back without the user's word: that would end a migration, or start the earlier
- * version on data that the new one has changed. `pods` are the project's pods now.
+ * version on data that the new one has changed. `existing` is from before the plan, and `pods` are those of now.
  */
-export function reasonsToStay(plan: Plan, { existing }: Observed, pods: readonly Pod[]): string[] {
+export function reasonsToStay(
+  steps: readonly Pick<Step, 'name' | 'workload' | 'mustFinish'>[],
+  { existing }: Observed,
+  pods: readonly Pod[],
+): string[] {
   const programOf = (one: KubeObject) => containersOf(one).map(({ image, command, args }) => [image, command, args]);
-  return plan.steps.flatMap(({ name, workload, mustFinish }) => {
+  return steps.flatMap(({ name, workload, mustFinish }) => {
     if (existing.some((one) => isSameTemplate(one, workload))) return [];
     const earlier = existing.filter(
       (one) => isWorkload(one) && storageOf(one).some((used) => storageOf(workload).includes(used)),

@@ -6,35 +6,38 @@ import type { KubeObject, Stored } from '../../api/object.js';
 import { sameJson } from '../../base/same-json.js';
 import { identityOf } from '../translate/translate.js';
 import { hasFinished, isData, storageOf } from './changes.js';
-import { EMPTY_PLAN, operationsOf, removal, type Operation, type Plan, type Step } from './plan.js';
-import { isClaim, isWorkload } from './project-client.js';
+import { isSuspended, resumption } from './lifecycle-plan.js';
+import { EMPTY_PLAN, removal, type Operation, type Plan, type Step } from './plan.js';
+import { isWorkload } from './project-client.js';
 import { restorable } from './restorable.js';
 
-/** An object that the failed plan has created, changed or deleted. */
+/** An object that a plan creates, changes or deletes. */
+export interface Touched {
+  readonly identity: string;
+  /** What had that identity before. */
+  readonly was: Stored | undefined;
+  /** A Job that had failed does not return. */
+  readonly returns: boolean;
+}
+
+/** Whether the plan has reached this object. `is` has its identity now. */
+export const isChanged = ({ was, returns }: Touched, is: Stored | undefined): boolean =>
+  was && returns
+    ? !is || is.metadata.deletionTimestamp !== undefined || !sameJson(restorable(was), restorable(is))
+    : is !== undefined && is.metadata.uid !== was?.metadata.uid;
+
 interface Difference {
   readonly was: KubeObject | undefined;
   readonly is: Stored | undefined;
 }
 
 /** The last write comes first. New ConfigMaps and Secrets come last, when no pod needs them. */
-function differencesAfter(failed: Plan, before: readonly Stored[], now: readonly Stored[]): Difference[] {
-  const earlier = new Map<string, KubeObject | undefined>();
-  const note = (object: KubeObject, was: KubeObject | undefined) => {
-    if (!isClaim(object) && !earlier.has(identityOf(object))) earlier.set(identityOf(object), was);
-  };
-  for (const one of operationsOf(failed)) {
-    if (one.type === 'apply') note(one.object, one.live);
-    if (one.type === 'remove' && !one.isFinal) for (const object of one.objects) note(object, object);
-  }
+function differencesOf(touched: readonly Touched[], now: readonly Stored[]): Difference[] {
   const live = new Map(now.map((one) => [identityOf(one), one]));
-  const known = new Set(before.map(({ metadata }) => metadata.uid));
-  const differs = ({ was, is }: Difference) =>
-    was
-      ? !is || is.metadata.deletionTimestamp || !sameJson(restorable(was), restorable(is))
-      : is && !known.has(is.metadata.uid);
   const rankOf = ({ is }: Difference) => Number(is !== undefined && isData(is));
-  return Array.from(earlier, ([identity, was]) => ({ was, is: live.get(identity) }))
-    .filter(differs)
+  return touched
+    .filter((one) => isChanged(one, live.get(one.identity)))
+    .map(({ identity, was, returns }) => ({ was: returns ? was : undefined, is: live.get(identity) }))
     .reverse()
     .sort((a, b) => rankOf(a) - rankOf(b));
 }
@@ -46,8 +49,8 @@ const isInTheWay = ({ was, is }: Difference, returning: KubeObject) =>
   storageOf(is).some((one) => storageOf(returning).includes(one) && !storageOf(was).includes(one));
 
 /** The steps are meant to run one after the other. Each returns one workload. */
-export function planUndo(failed: Plan, before: readonly Stored[], now: readonly Stored[]): Plan {
-  const differences = differencesAfter(failed, before, now);
+export function planUndo(touched: readonly Touched[], before: readonly Stored[], now: readonly Stored[]): Plan {
+  const differences = differencesOf(touched, now);
   const steps: Step[] = [];
   const pending: Operation[] = [];
   for (const [at, { was, is }] of differences.entries()) {
@@ -60,6 +63,8 @@ export function planUndo(failed: Plan, before: readonly Stored[], now: readonly 
       live: is,
     });
     if (!isWorkload(was)) continue;
+    // An interrupted command may have stopped it for a point.
+    if (is && !is.metadata.deletionTimestamp && isSuspended(is) && !isSuspended(was)) pending.push(resumption(is));
     const expected = { dependencies: [], mayFinish: false, mustFinish: false, unhealthySeconds: undefined };
     const name = was.metadata.name ?? '';
     steps.push({ ...expected, name, workload: was, operations: pending.splice(0), start: 'updated' });

@@ -25,9 +25,10 @@ import {
   withTrashNodes,
 } from './container-data.js';
 import { claimsAfter, findMoves, withMoves } from './data-moves.js';
+import { readInterrupted } from './deployment-record.js';
 import { editsOf, withDeployedJob } from './edits.js';
 import { refuse } from './environment.js';
-import { check, execute, type Undo } from './execute.js';
+import { check, execute } from './execute.js';
 import { refuseUnfinished } from './import-marks.js';
 import { isReceiver } from './inspection.js';
 import { isHeld, isSuspended, planStart } from './lifecycle-plan.js';
@@ -43,7 +44,7 @@ import { isLeftOut, leftOutText, sharingTexts } from './restored-copy.js';
 import { refuseDuringRewind } from './rewind-record.js';
 import { summaryOf } from './summary.js';
 import { planUpdate } from './update-plan.js';
-import { UpdatePoint } from './update-point.js';
+import { finishUndo, update, type Undo } from './update.js';
 import { recordVersion } from './versions.js';
 import type { Session } from './session.js';
 
@@ -71,6 +72,8 @@ export interface UpRequest {
   /** The NetworkPolicies of the other services are not taken from the files either. */
   readonly keepsOthers?: boolean;
   readonly isDryRun?: boolean;
+  /** Repeats an interrupted deployment of the same commit. If that has failed already, it is not tried again. */
+  readonly resumes?: boolean;
   readonly importer?: ((session: Session) => Importer) | undefined;
   /** Names what Docker on the user's machine has in place of these new claims. */
   readonly dockerData?: (claims: readonly ClaimPlan[]) => Promise<string[]>;
@@ -181,7 +184,9 @@ async function warnOfVolumes(
 
 async function planUp(session: Session, source: Source, request: UpRequest, observed: Observed, images: Images) {
   const { client, clock, random } = session;
-  const [{ project }, { existing }, { warnings }] = [source, observed, request];
+  const { project } = source;
+  const { existing } = observed;
+  const { warnings } = request;
   const found: Parameters<Warn>[] = [];
   const known = { ...observed, ...images, dataNames: dataNames(existing, random) };
   const draft = scopeOf(source, withOrigins(source.translate(known), project), request, observed, []).replaced;
@@ -211,7 +216,7 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
   const scratch = request.isDryRun && !(await client.hasNamespace()) ? 'default' : client.namespace;
   const changes = await planChanges(client, translation, existing, { disabled, scratch, extra: policies });
   const time = rfc3339Micro(clock.nowMs());
-  const update = planUpdate({ translation, changes, recreated: { services: recreated, time } }, observed);
+  const planned = planUpdate({ translation, changes, recreated: { services: recreated, time } }, observed);
   const external = volumesIn(project).flatMap(({ claim, isExternal }) =>
     existing.filter((one) => isExternal && isClaim(one) && one.metadata.name === claim),
   );
@@ -224,26 +229,24 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
   const stopped = needed.flatMap((one) => (chosen.includes(one) ? [] : deployedAs(one, existing))).filter(isSuspended);
   const losses = trashed.map(({ service, paths }) => ({ service: service.name, paths }));
   const plan: Plan = {
-    ...update,
-    before: [...external.flatMap((one) => annotation(one, ORIGIN_ANNOTATION, mark)), ...update.before],
-    steps: [...planStart({ workloads: stopped, named: [] }, []).steps, ...update.steps],
-    after: [...staying.flatMap((one) => annotation(one, PULLED, null)), ...update.after],
+    ...planned,
+    before: [...external.flatMap((one) => annotation(one, ORIGIN_ANNOTATION, mark)), ...planned.before],
+    steps: [...planStart({ workloads: stopped, named: [] }, []).steps, ...planned.steps],
+    after: [...staying.flatMap((one) => annotation(one, PULLED, null)), ...planned.after],
     warnings: [
       ...losses.map(trashText),
       ...foreign.map(orphanText),
       ...leftOut.map((one) => `Warning: ${leftOutText(one)}`),
-      ...update.warnings,
+      ...planned.warnings,
     ],
   };
-  // The earlier version would come back without the data that was moved.
-  const undo = moves.length > 0 ? 'never' : request.undo;
-  return { plan: withMoves(plan, moves), whole, translation, changes, policies, rerun: recreated, undo, losses };
+  return { plan: withMoves(plan, moves), whole, translation, changes, policies, rerun: recreated, losses };
 }
 
 /** Plans and executes with images that are resolved. The caller has the lock. Resolves with the whole translation. */
 export async function deploy(session: Session, source: Source, request: UpRequest, observed: Observed, images: Images) {
   const { client, report } = session;
-  const { plan, whole, translation, changes, policies, rerun, undo, losses } = await planUp(
+  const { plan, whole, translation, changes, policies, rerun, losses } = await planUp(
     session,
     source,
     request,
@@ -265,8 +268,11 @@ export async function deploy(session: Session, source: Source, request: UpReques
   if (request.isDryRun) return whole;
   const lost = [...checked, ...losses].map((one) => ({ text: trashNotice(one), furtherPlaces: [] }));
   await request.approve?.([...lost, ...request.warnings.aboutData()]);
-  await execute(session, plan, observed, undo, await UpdatePoint.of(session, plan, observed));
-  await recordVersion(client, translation.services, session, { rewritten: policies });
+  await update(session, plan, observed, {
+    undo: request.undo,
+    inputs: source.project.commit?.inputs,
+    recordVersion: () => recordVersion(client, translation.services, session, { rewritten: policies }),
+  });
   return whole;
 }
 
@@ -289,6 +295,9 @@ export async function up(unlocked: Session, source: Source, request: UpRequest):
     const observed = await observeSettled(session);
     if (!request.importer) refuseUnfinished(observed.claims);
     await refuseDuringRewind(client);
+    const begun = request.resumes ? await readInterrupted(client, observed) : undefined;
+    if (begun?.progress.failure && begun.inputs === source.project.commit?.inputs)
+      await finishUndo(session, begun, observed);
     // An interrupted import has left these, and they hold its claims.
     for (const pod of observed.machines.pods.filter(isReceiver)) await client.discard(pod);
     const images = await resolveImages(session, source, observed, {

@@ -31,19 +31,25 @@ function stoppedBy({ operations }: Step): KubeObject[] {
   });
 }
 
-export class UpdatePoint {
-  /** Set once every volume that can have a point has it. */
-  atMs: number | undefined;
+/** Is awaited once every volume that can have a point has it. */
+type OnTaken = (point: { atMs: number; version: string }) => Promise<void>;
 
+export class UpdatePoint {
   private constructor(
     private readonly session: Session,
     private readonly claims: readonly ClaimPoints[],
     /** The mark of the recorded version that runs until the point. */
-    readonly version: string,
+    private readonly version: string,
+    private readonly onTaken: OnTaken,
   ) {}
 
   /** Undefined if the plan needs no point, or can have none. */
-  static async of(session: Session, plan: Plan, { existing }: Observed): Promise<UpdatePoint | undefined> {
+  static async of(
+    session: Session,
+    plan: Plan,
+    { existing }: Observed,
+    onTaken: OnTaken,
+  ): Promise<UpdatePoint | undefined> {
     const { client, report } = session;
     const bound = existing.flatMap((one) => (isClaim(one) && one.spec?.volumeName ? one.metadata.name : []));
     if (!plan.steps.some(isChange) || bound.length === 0) return undefined;
@@ -53,7 +59,7 @@ export class UpdatePoint {
       for (const { claim, refusal } of own)
         if (refusal !== undefined) report.progress(`volume ${claim}: no point, because ${printable(refusal)}\n`);
       const version = claims.length > 0 ? deployedMark((await readVersions(client))[0], existing) : undefined;
-      return version === undefined ? undefined : new UpdatePoint(session, claims, version);
+      return version === undefined ? undefined : new UpdatePoint(session, claims, version, onTaken);
     } catch (error) {
       report.warning(`Warning: no point is taken before this update: ${printable(errorText(error))}\n`);
       return undefined;
@@ -75,7 +81,7 @@ export class UpdatePoint {
         .catch((error: unknown) => ({ atMs: 0, failures: [errorText(error)], uncopied: [] }));
       for (const text of failures) warn(`no point was taken before this update: ${text}`);
       if (failures.length > 0) return;
-      this.atMs = atMs;
+      await this.onTaken({ atMs, version: this.version });
       report.progress(`Took the point ${pointText(atMs)} of ${claims.join(', ')}.\n`);
       for (const text of instantWarnings(this.claims)) report.progress(`Note: ${printable(text)}.\n`);
       if (uncopied.length > 0) warn(`the point of ${uncopied.join(', ')} is on one machine only so far`);

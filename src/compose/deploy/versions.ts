@@ -1,46 +1,42 @@
 /**
  * The record of a project's last two successful deployments, for `skein rollback`. A version has every object but the
- * claims, with the contents of variables and files, so it is kept in Secrets: compressed, and in as many parts as it
- * needs. A version counts only when all of its parts exist, and older ones are deleted after that.
+ * claims, with the contents of variables and files. Older ones are deleted when a new one is complete.
  */
-import { gunzipSync, gzipSync } from 'node:zlib';
 import * as z from 'zod';
 import type { KubeObject, Stored } from '../../api/object.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
-import { RECORD_LABEL } from '../../api/skein/compose-labels.js';
-import type { Pod, Secret } from '../../api/types/core-v1.js';
+import type { Pod } from '../../api/types/core-v1.js';
 import { rfc3339 } from '../../base/clock.js';
-import { groupBy } from '../../base/group-by.js';
 import { errorText } from '../../base/log.js';
-import { safeSuffix, type Random } from '../../base/random.js';
+import type { Random } from '../../base/random.js';
 import { sameJson } from '../../base/same-json.js';
-import { compareText } from '../../base/text-order.js';
 import { recordedImages } from '../translate/images.js';
-import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL, shortHash, VERSION_ANNOTATION } from '../translate/names.js';
+import { objectName, shortHash, VERSION_ANNOTATION } from '../translate/names.js';
 import { identityOf, type ServicePlan } from '../translate/translate.js';
 import { printable } from '../../base/printable.js';
 import { containersOf, serviceOf, settingsIn, templateOf } from './changes.js';
 import { statusesOf } from './progress.js';
 import { isWorkload, type ProjectClient } from './project-client.js';
 import { DeployError, type Environment } from './environment.js';
+import {
+  areOfProject,
+  contentOf,
+  objectSchema,
+  partsOf,
+  recordSecrets,
+  recordsOf,
+  secretsFor,
+  type StoredRecord,
+} from './record-secrets.js';
 
 const KEPT_VERSIONS = 2;
-const PART_BYTES = 750_000;
-const MAX_PARTS = 32;
-const MAX_BYTES = 128 * 2 ** 20;
-
-const objectOf = (...kinds: string[]) =>
-  z.looseObject({
-    kind: z.enum(kinds),
-    metadata: z.looseObject({ name: z.string(), labels: z.record(z.string(), z.string()) }),
-  });
 
 const versionSchema = z.object({
   services: z.array(
     z.object({
       name: z.string(),
-      workload: objectOf('Deployment', 'StatefulSet', 'DaemonSet', 'Job'),
-      objects: z.array(objectOf('ConfigMap', 'Secret', 'Service', 'Ingress', 'NetworkPolicy')),
+      workload: objectSchema('Deployment', 'StatefulSet', 'DaemonSet', 'Job'),
+      objects: z.array(objectSchema('ConfigMap', 'Secret', 'Service', 'Ingress', 'NetworkPolicy')),
       dependencies: z.array(
         z.object({
           service: z.string(),
@@ -75,49 +71,17 @@ export interface Version {
   readonly time: string;
 }
 
-interface StoredVersion {
-  readonly number: number;
-  readonly parts: readonly Secret[];
-}
-
-/** The name of a part is `PROJECT.version.NUMBER.RANDOM.INDEX.COUNT`. */
-function placeOf({ metadata: { name } }: Stored<Secret>) {
-  const [, , number, id, index, count] = name.split('.');
-  return { number: Number(number), key: `${number}.${id}`, index: Number(index), count: Number(count) };
-}
-
-async function partsOf(client: ProjectClient): Promise<Stored<Secret>[]> {
-  const parts = await client.secrets(`${RECORD_LABEL}=${objectName(client.project)}`);
-  return parts.filter(({ metadata }) => metadata.annotations?.[PROJECT_ANNOTATION] === client.project);
-}
-
-/** The complete versions, newest first. */
-function storedIn(secrets: readonly Stored<Secret>[]): StoredVersion[] {
-  const created = ({ parts }: StoredVersion) => parts[0]?.metadata.creationTimestamp;
-  return [...groupBy(secrets, (secret) => placeOf(secret).key).values()]
-    .map((parts) => parts.toSorted((a, b) => placeOf(a).index - placeOf(b).index))
-    .filter((parts) => parts.every((part, at) => placeOf(part).index === at && placeOf(part).count === parts.length))
-    .map((parts) => ({ number: Math.max(...parts.map((part) => placeOf(part).number)) || 0, parts }))
-    .toSorted((a, b) => b.number - a.number || compareText(created(b), created(a)));
-}
-
 /** Undefined if the record is damaged. */
-function decoded({ parts }: StoredVersion, project: string): Version | undefined {
-  const bytes = Buffer.concat(parts.map(({ data }) => Buffer.from(data?.['part'] ?? '', 'base64')));
-  try {
-    const raw: unknown = JSON.parse(gunzipSync(bytes, { maxOutputLength: MAX_BYTES }).toString());
-    const objects = versionSchema.parse(raw).services.flatMap((one) => [one.workload, ...one.objects]);
-    const isOwn = objects.every(({ metadata }) => metadata.labels[PROJECT_LABEL] === objectName(project));
-    // The parser's copy has its keys in another order, on which the hash of a pod template depends.
-    return isOwn ? (raw as Version) : undefined;
-  } catch {
-    return undefined;
-  }
+function decoded(stored: StoredRecord, project: string): Version | undefined {
+  const content = contentOf(stored);
+  const objects = versionSchema.safeParse(content).data?.services.flatMap((one) => [one.workload, ...one.objects]);
+  // The parser's copy has its keys in another order, on which the hash of a pod template depends.
+  return objects && areOfProject(objects, project) ? (content as Version) : undefined;
 }
 
 /** The newest first. */
 export async function readVersions(client: ProjectClient): Promise<Version[]> {
-  return storedIn(await partsOf(client))
+  return recordsOf('version', await recordSecrets(client))
     .slice(0, KEPT_VERSIONS)
     .map((stored) => {
       const version = decoded(stored, client.project);
@@ -126,11 +90,8 @@ export async function readVersions(client: ProjectClient): Promise<Version[]> {
     });
 }
 
-export const hasVersions = async (client: ProjectClient): Promise<boolean> => (await partsOf(client)).length > 0;
-
-export async function forgetVersions(client: ProjectClient): Promise<void> {
-  for (const part of await partsOf(client)) await client.discard(part);
-}
+export const hasVersions = async (client: ProjectClient): Promise<boolean> =>
+  partsOf('version', await recordSecrets(client)).length > 0;
 
 function recorded(service: Deployed, pods: readonly Pod[]): RecordedService {
   const { name, workload, objects, dependencies, mayFinish, mustFinish, unhealthySeconds, urls } = service;
@@ -206,17 +167,8 @@ function imageHolder({ services }: Version, { metadata: { name, uid } }: Stored)
 }
 
 async function write(client: ProjectClient, version: Version, number: number, random: Random): Promise<void> {
-  const text = JSON.stringify(version);
-  const bytes = gzipSync(text);
-  const count = Math.ceil(bytes.length / PART_BYTES);
-  if (count > MAX_PARTS || Buffer.byteLength(text) > MAX_BYTES) throw new DeployError('the project is too large');
-  const project = objectName(client.project);
-  const prefix = `${project}.version.${number}.${safeSuffix(random, 5)}`;
-  const marks = { labels: { [RECORD_LABEL]: project }, annotations: { [PROJECT_ANNOTATION]: client.project } };
-  for (let index = 0; index < count; index++) {
-    const part = bytes.subarray(index * PART_BYTES, (index + 1) * PART_BYTES).toString('base64');
-    const metadata = { name: `${prefix}.${index}.${count}`, ...marks };
-    const secret: Secret = { apiVersion: 'v1', kind: 'Secret', metadata, immutable: true, data: { part } };
+  const secrets = secretsFor(client.project, { kind: 'version', number, content: version }, random);
+  for (const [index, secret] of secrets.entries()) {
     const made = await client.apply(secret);
     const holder = index === 0 ? imageHolder(version, made) : undefined;
     if (holder) await client.apply(holder);
@@ -234,8 +186,8 @@ export async function recordVersion(
   { replacesLast = false, rewritten = [] }: { replacesLast?: boolean; rewritten?: readonly KubeObject[] } = {},
 ): Promise<void> {
   try {
-    const secrets = await partsOf(client);
-    const stored = storedIn(secrets);
+    const secrets = partsOf('version', await recordSecrets(client));
+    const stored = recordsOf('version', secrets);
     const last = stored[0] && decoded(stored[0], client.project);
     const version = await versionOf(client, deployed, last, rewritten);
     if (last && isSameVersion(version, last)) return;

@@ -83,15 +83,16 @@ class Attempt {
     private state: GitDeployment,
   ) {}
 
-  async perform(prepared: Prepared | ComposeError, isAnnounced: boolean): Promise<void> {
+  async perform(prepared: Prepared | ComposeError, isResumed: boolean): Promise<void> {
     const { commit, branch, subject, pin } = this.state;
     this.log.write(
       `Deploying ${shortCommit(commit)} ${pin ? `(pinned to ${pinText(pin)})` : `of ${branch}`}: ${subject}\n`,
     );
     await this.save({});
-    if (!isAnnounced) await postCommitStatus(this.run, this.state, this.log);
+    // GitLab refuses a second `pending`.
+    if (!isResumed) await postCommitStatus(this.run, this.state, this.log);
     const cancel = this.run.clock.interval(REPORT_MS, () => void this.report());
-    const outcome = await (prepared instanceof ComposeError ? Promise.reject(prepared) : this.up(prepared))
+    const outcome = await (prepared instanceof ComposeError ? Promise.reject(prepared) : this.up(prepared, isResumed))
       .catch((error: unknown) => this.outcomeOf(error))
       .finally(cancel);
     if (outcome.result !== 'Waiting') await postCommitStatus(this.run, { ...this.state, ...outcome }, this.log);
@@ -112,9 +113,13 @@ class Attempt {
     return { result: 'Waiting', message };
   }
 
-  private async up({ project: read, warnings, files, builds, digest }: Prepared): Promise<Partial<GitDeployment>> {
+  private async up(
+    { project: read, warnings, files, builds, digest }: Prepared,
+    resumes: boolean,
+  ): Promise<Partial<GitDeployment>> {
     const project = { ...read, commit: { id: this.state.commit, inputs: digest } };
-    const [{ storageClass, previews }, { namespace }] = [this.run.settings, this.target];
+    const { storageClass, previews } = this.run.settings;
+    const { namespace } = this.target;
     const source: Source = {
       project,
       translate: (options, warn = () => undefined) =>
@@ -146,7 +151,7 @@ class Attempt {
     const approve = async (found: readonly DataWarning[]) =>
       previews ? undefined : this.approve([...found, ...closing]);
     const request = { services: [], deps: true, recreate: 'changed', undo: 'if-safe', removeOrphans: true } as const;
-    await up(session, source, { ...request, warnings, approve });
+    await up(session, source, { ...request, warnings, approve, resumes });
     return {
       result: 'Deployed',
       urls: draft.services.flatMap(({ urls }) => urls.map(this.log.mask)).slice(0, 5),
@@ -156,7 +161,9 @@ class Attempt {
   }
 
   private session(): Session {
-    const [{ source, clock, confirm, settings }, { name, namespace }, { write }] = [this.run, this.target, this.log];
+    const { source, clock, confirm, settings } = this.run;
+    const { name, namespace } = this.target;
+    const { write } = this.log;
     const id = `git/${source.name}`;
     return {
       client: new ProjectClient(source.client, clock, name, namespace, confirm),
@@ -194,7 +201,8 @@ class Attempt {
   private async build(plans: Inputs['builds']): Promise<Map<string, string>> {
     const images = new Map<string, string>();
     for (const plan of plans) {
-      const [{ service, digest }, built] = [plan, this.state.built ?? []];
+      const { service, digest } = plan;
+      const { built = [] } = this.state;
       let image = built.find((one) => one.service === service && one.digest === digest)?.image;
       if (image === undefined || !(await isInRegistry(this.run, image))) {
         image = await buildImage(this.run, this.target.namespace, plan, this.log.write);
@@ -216,7 +224,8 @@ class Attempt {
 
   /** The report only informs, so a deployment goes on without it. */
   private report(): Promise<void> {
-    const [{ source, settings, confirm, stdout }, { name: project, namespace }] = [this.run, this.target];
+    const { source, settings, confirm, stdout } = this.run;
+    const { name: project, namespace } = this.target;
     const write = async () => {
       const data = dataOf({
         source: source.name,
@@ -250,8 +259,11 @@ function prepare(run: Run, revision: Revision, files: TreeFiles, target: Target)
 }
 
 export async function deploy(run: Run, revision: Revision, target: Target): Promise<void> {
-  const [{ settings, status, clock }, { namespace, slug }, { id: commit, branch, subject }] = [run, target, revision];
-  const [before, files] = [status.of(namespace), filesOf(run, revision)];
+  const { settings, status, clock } = run;
+  const { namespace, slug } = target;
+  const { id: commit, branch, subject } = revision;
+  const before = status.of(namespace);
+  const files = filesOf(run, revision);
   const prepared = prepare(run, revision, files, target);
   const mask = maskOf(run.keys, files.secrets);
   const digest = prepared instanceof ComposeError ? shortHash(mask(prepared.message)) : prepared.digest;
@@ -287,6 +299,5 @@ export async function deploy(run: Run, revision: Revision, target: Target): Prom
     sinceMs: isRepeated ? before.sinceMs : clock.nowMs(),
     history: historyAfter(before, commit),
   };
-  // GitLab refuses a second `pending`.
   await new Attempt(run, target, log, state).perform(prepared, before?.commit === commit && isPending(before));
 }

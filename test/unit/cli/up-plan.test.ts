@@ -1,10 +1,6 @@
-/** The plans of the Compose commands against the real API server. The test stands in for controllers and kubelets. */
+/** The plans of the Compose commands against the real API server. */
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import { chmodSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer, request } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
+import { chmodSync, cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Manifest } from '../../../src/api/backups/catalog.js';
@@ -12,162 +8,19 @@ import { planNamespace } from '../../../src/api/backups/namespace-plan.js';
 import * as kinds from '../../../src/api/resource.js';
 import { isNetworkLabel } from '../../../src/api/skein/compose-networks.js';
 import { STOPPED_CLASS } from '../../../src/api/skein/ingress-class.js';
-import { IMAGE_INSPECTED, INSPECT_IMAGE } from '../../../src/api/skein/image-settings.js';
 import { trashSource } from '../../../src/api/storage/trash.js';
-import { systemClock, type Clock } from '../../../src/base/clock.js';
 import { restorable } from '../../../src/compose/deploy/restorable.js';
-import { startCluster, type TestCluster } from '../../integration/apiserver/cluster.js';
+import { IMAGES_ANNOTATION } from '../../../src/compose/translate/names.js';
+import { readinessStatus } from '../../../src/control/controllers/nodelifecycle/plan.js';
 import type { Json } from '../compose/project.js';
-import { skein } from './terminal.js';
+import { serviceOf, useStage, WORKLOADS } from './compose-stage.js';
 
 const FIXTURES = fileURLToPath(new URL('../../fixtures/compose', import.meta.url));
 const { PODS, JOBS, CONFIGMAPS, PERSISTENTVOLUMECLAIMS: CLAIMS } = kinds;
-const WORKLOADS = [kinds.DEPLOYMENTS, kinds.STATEFULSETS, JOBS];
-const serviceOf = ({ metadata }: Json): string => metadata.labels?.['compose.skein.dev/service'];
 
 describe('the plan of a Compose command', function () {
   this.timeout(120_000);
-  let cluster: TestCluster;
-  let dir: string;
-  let namespace = '';
-  let count = 0;
-  /** The pods that were started and ended, as `+SERVICE` and `-SERVICE`. */
-  let history: string[] = [];
-  /** After this many writes, no request of the command arrives any more. */
-  let writesLeft = Infinity;
-  let meanwhile: (() => Promise<unknown>) | undefined;
-  /** The node of new pods, and one whose kubelet reports nothing. */
-  let nodes: { used?: string; lost?: string } = {};
-  const gate = createServer((incoming, answer) => {
-    const { method, url = '', headers } = incoming;
-    if (writesLeft <= 0) return void answer.writeHead(400).end();
-    if (method !== 'GET' && !url.includes('dryRun') && !(method === 'PATCH' && url.includes('.lock'))) writesLeft--;
-    incoming.pipe(
-      request(cluster.url + url, { method, headers }, (reply) =>
-        reply.pipe(answer.writeHead(reply.statusCode!, reply.headers)),
-      ),
-    );
-  });
-  async function fresh(): Promise<void> {
-    [namespace, history, writesLeft, meanwhile, nodes] = [`test-${++count}`, [], Infinity, undefined, {}];
-    await cluster.client.create(kinds.NAMESPACES, { metadata: { name: namespace } });
-  }
-  before(async () => {
-    cluster = await startCluster();
-    await once(gate.listen(0, '127.0.0.1'), 'listening');
-    dir = mkdtempSync(join(tmpdir(), 'skein-plan-'));
-    const servers = `clusters: [{name: c, cluster: {server: "http://127.0.0.1:${(gate.address() as AddressInfo).port}"}}]`;
-    writeFileSync(
-      join(dir, 'admin.kubeconfig'),
-      `${servers}\ncontexts: [{name: x, context: {cluster: c}}]\ncurrent-context: x\n`,
-    );
-  });
-  beforeEach(fresh);
-  after(async () => {
-    gate.close().closeAllConnections();
-    await cluster.stop();
-    rmSync(dir, { recursive: true });
-  });
-
-  const list = async (kind: kinds.ResourceRef) => (await cluster.client.list<Json>(kind, { namespace })).items;
-  const names = async (kind: kinds.ResourceRef) => (await list(kind)).map(({ metadata }) => metadata.name);
-  const running = async () => (await list(PODS)).map(serviceOf).sort((a, b) => a.localeCompare(b));
-  const statusFor = (
-    {
-      spec: {
-        containers: [{ name, image }],
-      },
-    }: Json,
-    state: object,
-    ready: boolean,
-  ) => [{ name, image, imageID: '', restartCount: 0, ready, state }];
-
-  /** A Job completes at once. Any other workload has one pod, which is ready unless its image is `slow`. */
-  async function reconcile(kind: kinds.ResourceRef, workload: Json): Promise<unknown> {
-    const [{ client }, { metadata, spec }] = [cluster, workload];
-    const wanted = metadata.deletionTimestamp || spec.replicas === 0 ? undefined : JSON.stringify(spec.template);
-    const pod = (await list(PODS)).find((one) => one.metadata.name === metadata.uid);
-    if (pod && pod.metadata.annotations.template !== wanted) {
-      await client.delete(PODS, namespace, metadata.uid, { gracePeriodSeconds: 0 });
-      history.push(`-${serviceOf(pod)}`);
-    }
-    if (metadata.deletionTimestamp)
-      return client.patch(kind, namespace, metadata.name, 'merge', { metadata: { finalizers: null } });
-    if (kind === JOBS) {
-      if (workload.status?.succeeded || spec.suspend) return undefined;
-      history.push(`+${serviceOf(workload)}`);
-      const conditions = ['SuccessCriteriaMet', 'Complete'].map((type) => ({ type, status: 'True' }));
-      const time = metadata.creationTimestamp;
-      return client.updateStatus(kind, {
-        ...workload,
-        status: { succeeded: 1, conditions, startTime: time, completionTime: time },
-      });
-    }
-    if (wanted && pod?.metadata.annotations.template !== wanted) {
-      const { labels, annotations } = spec.template.metadata;
-      const own = { namespace, name: metadata.uid, labels, annotations: { ...annotations, template: wanted } };
-      const made = await client.create<Json>(PODS, {
-        spec: { ...spec.template.spec, nodeName: nodes.used },
-        metadata: own,
-      });
-      const isReady = made.spec.containers[0].image !== 'slow';
-      const conditions = [{ type: 'Ready', status: isReady ? 'True' : 'False' }];
-      await client.updateStatus(PODS, {
-        ...made,
-        status: { phase: 'Running', conditions, containerStatuses: statusFor(made, { running: {} }, isReady) },
-      });
-      history.push(`+${serviceOf(made)}`);
-    }
-    if (workload.status?.observedGeneration === metadata.generation) return undefined;
-    const { replicas } = spec;
-    const counts = { replicas, readyReplicas: replicas, updatedReplicas: replicas, availableReplicas: replicas };
-    return client.updateStatus(kind, { ...workload, status: { ...counts, observedGeneration: metadata.generation } });
-  }
-
-  async function settle(): Promise<void> {
-    for (const { metadata } of (await list(CLAIMS)).filter((one) => one.metadata.deletionTimestamp))
-      await cluster.client.patch(CLAIMS, namespace, metadata.name, 'merge', { metadata: { finalizers: null } });
-    for (const kind of WORKLOADS) for (const workload of await list(kind)) await reconcile(kind, workload);
-    for (const pod of (await list(PODS)).filter(({ metadata }) => metadata.annotations[INSPECT_IMAGE])) {
-      if (nodes.lost && pod.spec.nodeName === nodes.lost) continue;
-      const id = pod.spec.containers[0].image;
-      const message = JSON.stringify({ id, settings: { Volumes: id === 'store:1' ? ['/srv/rows'] : [] } });
-      await cluster.client.updateStatus(PODS, {
-        ...pod,
-        status: { containerStatuses: statusFor(pod, { waiting: { reason: IMAGE_INSPECTED, message } }, false) },
-      });
-    }
-  }
-
-  function cli(line: string, place = 'a', env = {}) {
-    let passedMs = 0;
-    const clock: Clock = Object.assign(Object.create(systemClock), {
-      monotonicMs: () => passedMs,
-      nowMs: () => systemClock.nowMs() + passedMs,
-      async sleep() {
-        passedMs += 8_000;
-        await settle();
-        await meanwhile?.();
-      },
-    });
-    const args = [...(place ? ['-f', join(dir, place, 'compose.yaml')] : []), '-n', namespace, ...line.split(' ')];
-    return skein(args, { env: { SKEIN_DATA_DIR: dir, ...env }, clock });
-  }
-  async function must(...args: Parameters<typeof cli>): Promise<string> {
-    const { code, out, err } = await cli(...args);
-    assert.equal(code, 0, err + out);
-    return err + out;
-  }
-  async function effectOf(...args: Parameters<typeof cli>): Promise<string> {
-    const { length } = history;
-    await must(...args);
-    return history.slice(length).join(' ');
-  }
-  function write(services: object, volumes: object = { data: {} }, place = 'a'): void {
-    const networks = { front: {}, back: { internal: true } };
-    mkdirSync(join(dir, place), { recursive: true });
-    writeFileSync(join(dir, place, 'compose.yaml'), JSON.stringify({ name: 'shop', services, volumes, networks }));
-  }
+  const { stage, fresh, list, names, running, settle, cli, must, effectOf, write } = useStage();
   const db = { image: 'db', volumes: ['data:/data'] };
   const web = { image: 'web', depends_on: ['db'] };
   const job = { image: 'job', restart: 'no' };
@@ -184,11 +37,11 @@ describe('the plan of a Compose command', function () {
         await must('up');
         const [claim] = await list(CLAIMS);
         write({ store: db, job: { ...job, environment: ['A=b'], depends_on: ['store'] } });
-        [history, writesLeft] = [[], writes];
+        [stage.history, stage.writesLeft] = [[], writes];
         await cli(line);
-        [isWhole, writesLeft] = [writesLeft > 0, Infinity];
+        [isWhole, stage.writesLeft] = [stage.writesLeft > 0, Infinity];
         await must(line);
-        assert.equal(history.join(' '), effect, `after ${writes} writes`);
+        assert.equal(stage.history.join(' '), effect, `after ${writes} writes`);
         assert.deepEqual(await list(CLAIMS), [claim]);
         const all = [...WORKLOADS, CONFIGMAPS, kinds.SECRETS, kinds.SERVICES, kinds.NETWORKPOLICIES];
         outcomes.add(JSON.stringify((await Promise.all(all.map(list))).map((objects) => objects.map(serviceOf))));
@@ -199,17 +52,17 @@ describe('the plan of a Compose command', function () {
 
   for (const line of ['up', 'rollback']) {
     it(`pulls elsewhere if the service's node is lost as ${line} begins`, async () => {
-      nodes = { used: 'a' };
+      stage.nodes = { used: 'a' };
       for (const image of ['web:1', 'web:2']) {
         write({ web: { image } });
         await must('up');
       }
       write({ web: { image: 'web:1' } });
       const [pod] = await list(PODS);
-      nodes = { used: 'b', lost: 'a' };
-      meanwhile = () => {
-        meanwhile = undefined;
-        return cluster.client.updateStatus(PODS, {
+      stage.nodes = { used: 'b', lost: 'a' };
+      stage.meanwhile = () => {
+        stage.meanwhile = undefined;
+        return stage.cluster.client.updateStatus(PODS, {
           ...pod,
           status: { conditions: [{ type: 'Ready', status: 'False' }] },
         });
@@ -226,16 +79,18 @@ describe('the plan of a Compose command', function () {
       web: { ...web, depends_on: { job: { condition: 'service_completed_successfully' } } },
       job: { ...job, depends_on: ['db'] },
     });
-    const lock = { metadata: { namespace, name: 'shop.lock' }, data: { command: 'down' } };
-    await cluster.client.create<Json>(CONFIGMAPS, lock);
-    meanwhile = () =>
-      cluster.client.patch(CONFIGMAPS, namespace, 'shop.lock', 'merge', { data: { renewed: `${++count}` } });
+    const lock = { metadata: { namespace: stage.namespace, name: 'shop.lock' }, data: { command: 'down' } };
+    await stage.cluster.client.create<Json>(CONFIGMAPS, lock);
+    stage.meanwhile = () =>
+      stage.cluster.client.patch(CONFIGMAPS, stage.namespace, 'shop.lock', 'merge', {
+        data: { renewed: `${++stage.count}` },
+      });
     assert.match((await cli('up --timeout 1m')).err, /timed out while waiting for another skein down/);
-    assert.equal(history.length, 0);
-    meanwhile = async () => {
-      if (history.length === 0) return;
-      await cluster.client.delete(CONFIGMAPS, namespace, 'shop.lock');
-      await cluster.client.create<Json>(CONFIGMAPS, lock);
+    assert.equal(stage.history.length, 0);
+    stage.meanwhile = async () => {
+      if (stage.history.length === 0) return;
+      await stage.cluster.client.delete(CONFIGMAPS, stage.namespace, 'shop.lock');
+      await stage.cluster.client.create<Json>(CONFIGMAPS, lock);
     };
     assert.match((await cli('up')).err, /another command has taken over the project/);
     assert.deepEqual([await running(), await names(CONFIGMAPS)], [['db'], ['shop.lock']]);
@@ -279,7 +134,7 @@ describe('the plan of a Compose command', function () {
   it('keeps the services of a file that is left out', async () => {
     write({ db });
     write({ web }, {}, 'b');
-    await must(`up -f ${join(dir, 'b/compose.yaml')}`);
+    await must(`up -f ${join(stage.dir, 'b/compose.yaml')}`);
     assert.deepEqual([await effectOf('up'), await effectOf('up --remove-orphans')], ['', '-web']);
   });
 
@@ -287,11 +142,11 @@ describe('the plan of a Compose command', function () {
     for (const place of ['a', 'b']) write({ db: { ...db, volumes: ['./data:/data'] } }, {}, place);
     await must('up');
     const [{ metadata }] = await list(CLAIMS);
-    await cluster.client.patch(CLAIMS, namespace, metadata.name, 'merge', { spec: { volumeName: 'pv' } });
+    await stage.cluster.client.patch(CLAIMS, stage.namespace, metadata.name, 'merge', { spec: { volumeName: 'pv' } });
     const warning = /about data: .* which was deployed from .*\/a; if that is another project/;
     assert.doesNotMatch(await must('up'), warning);
     assert.match(await must('up', 'b'), warning);
-    rmSync(join(dir, 'b'), { recursive: true });
+    rmSync(join(stage.dir, 'b'), { recursive: true });
     assert.doesNotMatch(await must('up'), /was deployed from/);
   });
 
@@ -377,7 +232,10 @@ describe('the plan of a Compose command', function () {
       resources: { requests: { storage: '1Gi' } },
       dataSourceRef: trashSource('entry'),
     };
-    const made = await cluster.client.create<Json>(CLAIMS, { metadata: { namespace, name: 'data' }, spec });
+    const made = await stage.cluster.client.create<Json>(CLAIMS, {
+      metadata: { namespace: stage.namespace, name: 'data' },
+      spec,
+    });
     write({ db });
     await must('up');
     assert.deepEqual(
@@ -390,7 +248,7 @@ describe('the plan of a Compose command', function () {
     write({ web: { image: 'web' } });
     await must('up');
     const mark = (value: string | null) =>
-      cluster.client.patch(kinds.DEPLOYMENTS, namespace, 'web', 'merge', {
+      stage.cluster.client.patch(kinds.DEPLOYMENTS, stage.namespace, 'web', 'merge', {
         metadata: { annotations: { 'backup.skein.dev/held': value } },
       });
     await mark('true');
@@ -414,9 +272,9 @@ describe('the plan of a Compose command', function () {
     await must('up');
     write({ db: { ...db, image: 'slow' }, web });
     assert.match((await cli('up --timeout 1m --rollback')).err, /The update was rolled back\./);
-    history = [];
+    stage.history = [];
     assert.match((await cli('up --timeout 1m')).err, /not rolled back: db is still running/);
-    assert.deepEqual(history, ['-db', '+db']);
+    assert.deepEqual(stage.history, ['-db', '+db']);
     write({ db: { ...db, image: 'db:2' }, web: { ...web, image: 'slow' } });
     assert.match((await cli('up --timeout 1m')).err, /not rolled back: the new version of db may have migrated/);
   });
@@ -430,7 +288,7 @@ describe('the plan of a Compose command', function () {
     await must('up');
     write({ a: on('two'), b: { ...on('one'), image: 'slow' } }, volumes);
     const seen = new Set<string>();
-    meanwhile = async () => seen.add((await mounted()).join());
+    stage.meanwhile = async () => seen.add((await mounted()).join());
     assert.match((await cli('up --timeout 2m --rollback')).err, /The update was rolled back\./);
     assert.ok(seen.size > 1 && !seen.has('one,one') && !seen.has('two,two'), [...seen].join(' '));
     write({ a: on('one'), b: on('two') }, volumes);
@@ -455,17 +313,20 @@ describe('the plan of a Compose command', function () {
 
     /** Restores the namespace under a new name, and goes on there. */
     async function restore(...saved: object[]): Promise<void> {
-      const from = namespace;
+      const from = stage.namespace;
       const all = [...WORKLOADS, CLAIMS, CONFIGMAPS, SECRETS, SERVICES, INGRESSES, NETWORKPOLICIES];
       const stored = await Promise.all(
         all.map(async (kind) => (await list(kind)).map((object) => ({ ...kind, object }))),
       );
       await fresh();
       const manifest = { volumes: [], paths: saved.map((one) => ({ ...one, namespace: from })) } as unknown as Manifest;
-      const { objects } = planNamespace(stored.flat(), manifest, 'r', { namespace: from, toNamespace: namespace });
+      const { objects } = planNamespace(stored.flat(), manifest, 'r', {
+        namespace: from,
+        toNamespace: stage.namespace,
+      });
       for (const { resource, object, managers } of objects) {
-        const { metadata } = await cluster.client.create(resource, object);
-        await cluster.client.patch(resource, namespace, metadata.name, 'merge', {
+        const { metadata } = await stage.cluster.client.create(resource, object);
+        await stage.cluster.client.patch(resource, stage.namespace, metadata.name, 'merge', {
           metadata: { managedFields: managers },
         });
       }
@@ -497,7 +358,7 @@ describe('the plan of a Compose command', function () {
         privileged: { image: 'a', privileged: true },
         port: { image: 'a', ports: ['127.0.0.1:5432:5432'] },
         network: { image: 'a', network_mode: 'host' },
-        client: { image: 'a', environment: { DB: `db.${namespace}.svc` } },
+        client: { image: 'a', environment: { DB: `db.${stage.namespace}.svc` } },
       };
       const volumes = { nas: { driver_opts: { type: 'nfs', o: 'addr=nas.test', device: ':/data' } } };
       write({ db: onPath, ...sharing }, volumes);
@@ -512,10 +373,10 @@ describe('the plan of a Compose command', function () {
       }
       assert.match((await cli('run path')).err, /it shares the path \/srv\/other with the original/);
       for (const line of ['stop', 'start', 'restart', 'down', 'up']) await must(line);
-      assert.deepEqual([...new Set(history)], ['+db', '-db']);
+      assert.deepEqual([...new Set(stage.history)], ['+db', '-db']);
 
       const [, record = '', key = ''] = /annotate configmap (\S+) (\S+)-$/m.exec(output) ?? [];
-      await cluster.client.patch(CONFIGMAPS, namespace, record, 'merge', {
+      await stage.cluster.client.patch(CONFIGMAPS, stage.namespace, record, 'merge', {
         metadata: { annotations: { [key]: null } },
       });
       assert.equal(await effectOf('up db path'), '+path');
@@ -535,7 +396,7 @@ describe('the plan of a Compose command', function () {
         (await list(INGRESSES)).map(({ spec }) => spec.ingressClassName),
         [STOPPED_CLASS],
       );
-      const { metadata } = await cluster.client.get(NAMESPACES, '', namespace);
+      const { metadata } = await stage.cluster.client.get(NAMESPACES, '', stage.namespace);
       assert.deepEqual(Object.keys(metadata.labels ?? {}).filter(isNetworkLabel), []);
     });
 
@@ -543,14 +404,19 @@ describe('the plan of a Compose command', function () {
       write({ job, unfinished: job, dump: { ...job, volumes: ['/srv/dumps:/dumps'] } });
       await must('up');
       for (const one of (await list(JOBS)).filter((made) => serviceOf(made) !== 'job')) {
-        await cluster.client.delete(JOBS, namespace, one.metadata.name, { propagationPolicy: 'Background' });
+        await stage.cluster.client.delete(JOBS, stage.namespace, one.metadata.name, {
+          propagationPolicy: 'Background',
+        });
         const again = restorable(one);
-        await cluster.client.create<Json>(JOBS, { ...again, metadata: { ...again.metadata, namespace } });
+        await stage.cluster.client.create<Json>(JOBS, {
+          ...again,
+          metadata: { ...again.metadata, namespace: stage.namespace },
+        });
       }
       await restore();
       assert.match(await must('up'), /job is not run in this restored copy/);
       assert.match((await cli('restart dump')).err, /dump is not started in this restored copy/);
-      assert.deepEqual(history, []);
+      assert.deepEqual(stage.history, []);
       assert.equal(await effectOf('up job unfinished'), '+job +unfinished');
     });
   });
@@ -558,9 +424,9 @@ describe('the plan of a Compose command', function () {
   it('gives a restarted service its edited files, and names the edits that need up', async () => {
     const app = { image: 'app', volumes: ['./app.conf:/app.conf:ro'] };
     write({ app });
-    writeFileSync(join(dir, 'a/app.conf'), 'one');
+    writeFileSync(join(stage.dir, 'a/app.conf'), 'one');
     await must('up');
-    writeFileSync(join(dir, 'a/app.conf'), 'two');
+    writeFileSync(join(stage.dir, 'a/app.conf'), 'two');
     assert.equal(await effectOf('restart'), '-app +app');
     assert.deepEqual(
       (await list(CONFIGMAPS)).flatMap(({ data }) => Object.values(data)),
@@ -584,8 +450,32 @@ describe('the plan of a Compose command', function () {
     }
   });
 
+  it('replaces a running Job, but no finished one, when the definition of its network changes', async () => {
+    const services = { job: { ...job, networks: ['edge'] }, server: { ...job, image: 'slow', networks: ['edge'] } };
+    write(services, {}, 'a', { edge: { name: 'one' } });
+    await must('up');
+    write(services, {}, 'a', { edge: { name: 'two' } });
+    assert.deepEqual([await effectOf('up'), await effectOf('up')], ['-server +server', '']);
+  });
+
+  it('does not wait for a lost node to read the image of a container that leaves', async () => {
+    stage.nodes = { used: 'a' };
+    write({ web: { image: 'web' } });
+    await must('up');
+    const { client } = stage.cluster;
+    const unread = { metadata: { annotations: { [IMAGES_ANNOTATION]: '{}' } } };
+    await client.patch(kinds.DEPLOYMENTS, stage.namespace, 'web', 'merge', unread);
+    const [pod] = await list(PODS);
+    await client.updateStatus(PODS, { ...pod, status: readinessStatus(pod, false, 0) });
+    stage.nodes = { lost: 'a' };
+    let polls = 0;
+    stage.meanwhile = async () => polls++;
+    await must('down');
+    assert.ok(polls <= 3, `${polls} polls`);
+  });
+
   describe('over the objects of an earlier release', () => {
-    before(() => cluster.client.create(kinds.NODES, { metadata: { name: 'h1' } }));
+    before(() => stage.cluster.client.create(kinds.NODES, { metadata: { name: 'h1' } }));
     const storage = async () =>
       (await list(PODS)).flatMap(({ spec }) =>
         spec.containers[0].volumeMounts.map(({ name, mountPath, subPath }: Json) =>
@@ -604,10 +494,10 @@ describe('the plan of a Compose command', function () {
           .split('\n')) {
           const { metadata, ...object } = JSON.parse(line);
           const group = `${object.apiVersion === 'v1' ? 'api' : 'apis'}/${object.apiVersion}`;
-          const path = `${group}/namespaces/${namespace}/${object.kind.toLowerCase()}s/${metadata.name}`;
-          const body = JSON.stringify({ ...object, metadata: { ...metadata, namespace } });
+          const path = `${group}/namespaces/${stage.namespace}/${object.kind.toLowerCase()}s/${metadata.name}`;
+          const body = JSON.stringify({ ...object, metadata: { ...metadata, namespace: stage.namespace } });
           const headers = { 'content-type': 'application/apply-patch+yaml' };
-          const answer = await fetch(`${cluster.url}/${path}?fieldManager=skein-up`, {
+          const answer = await fetch(`${stage.cluster.url}/${path}?fieldManager=skein-up`, {
             method: 'PATCH',
             headers,
             body,
@@ -617,24 +507,27 @@ describe('the plan of a Compose command', function () {
         await settle();
         const [mounts, claims] = [await storage(), await list(CLAIMS)];
         for (const place of ['first', 'moved']) {
-          cpSync(join(FIXTURES, 'project'), join(dir, place), { recursive: true });
+          cpSync(join(FIXTURES, 'project'), join(stage.dir, place), { recursive: true });
           // The objects were recorded with this mode. That of a checkout depends on its umask.
-          chmodSync(join(dir, place, 'dump.txt'), 0o644);
-          history = [];
+          chmodSync(join(stage.dir, place, 'dump.txt'), 0o644);
+          stage.history = [];
           const text = await must('up', place);
           // 400d1ee9 did not keep the services of shared volumes on one machine.
-          assert.deepEqual(history, release === '400d1ee9' && place === 'first' ? ['-app', '+app'] : [], text);
+          assert.deepEqual(stage.history, release === '400d1ee9' && place === 'first' ? ['-app', '+app'] : [], text);
         }
         assert.deepEqual(await storage(), mounts);
         for (const { metadata } of claims)
-          assert.equal((await cluster.client.get(CLAIMS, namespace, metadata.name)).metadata.uid, metadata.uid);
+          assert.equal(
+            (await stage.cluster.client.get(CLAIMS, stage.namespace, metadata.name)).metadata.uid,
+            metadata.uid,
+          );
         // Later releases must find the same hash, or they would run the Job again.
         assert.equal(
           JSON.parse((await list(JOBS))[0].metadata.annotations['compose.skein.dev/origin']).definition,
           'c45ce7b866',
         );
         assert.equal(await effectOf('up', 'moved', { PASSWORD: 'second' }), '+restore');
-        writeFileSync(join(dir, 'moved/dump.txt'), 'new');
+        writeFileSync(join(stage.dir, 'moved/dump.txt'), 'new');
         assert.match(await effectOf('up', 'moved', { PASSWORD: 'second' }), /\+restore/);
       });
     }

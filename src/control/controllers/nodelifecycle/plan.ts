@@ -1,7 +1,7 @@
 /** What a node's liveness and conditions mean for its status and taints. Pure. */
 import { rfc3339 } from '../../../base/clock.js';
 import type { Node, NodeCondition, NodeStatus, Pod, PodStatus, Taint } from '../../../api/types/core-v1.js';
-import { readyCondition } from '../../../api/readiness.js';
+import { NOT_ANSWERING, readyCondition } from '../../../api/readiness.js';
 
 export const UNREACHABLE = 'node.kubernetes.io/unreachable';
 export const NOT_READY = 'node.kubernetes.io/not-ready';
@@ -101,9 +101,6 @@ function isManaged(key: string): boolean {
     key === UNREACHABLE || key === NOT_READY || key === UNSCHEDULABLE || PRESSURE.some(([, taint]) => taint === key)
   );
 }
-
-/** Says of a pod's readiness that it was not its kubelet who judged. */
-export const NOT_ANSWERING = 'PodNotAnswering';
 
 /**
  * Returns the status of a pod whose kubelet is not reporting, based on whether the pod responds; undefined if it is

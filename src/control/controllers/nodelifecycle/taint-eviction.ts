@@ -15,7 +15,7 @@ import type { Service } from '../../../base/lifecycle.js';
 import { isConflict, isNotFound } from '../../../api/errors.js';
 import { controllerOf, keyOf, splitKey, type KubeObject, type Stored } from '../../../api/object.js';
 import { isPoweredOff } from '../../../api/cloud-nodes.js';
-import { readyCondition } from '../../../api/readiness.js';
+import { NOT_ANSWERING, readyCondition } from '../../../api/readiness.js';
 import { JOBS, NODES, PODS } from '../../../api/resource.js';
 import type { Node, Pod } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -29,7 +29,7 @@ import { isBeingReplaced, REPLACING } from '../replicaset/replacement.js';
 import { LivenessJudge, type NodeLife, type NodeLiveness } from './liveness.js';
 import { NO_DELAYS, patienceLeftMs, type Delays, type Patience } from './eviction-limits.js';
 import { LOST_POD_INPUTS, LostPods } from './lost-pods.js';
-import { KEPT, NOT_ANSWERING, NOT_READY, UNREACHABLE } from './plan.js';
+import { KEPT, NOT_READY, UNREACHABLE } from './plan.js';
 import { evictionMs, hasDefaultToleration } from './tolerations.js';
 
 export interface TaintEvictionOptions extends Patience {
