@@ -1,9 +1,8 @@
 /** The optional features of a full peer (ADR 54). Those that run on every node are listed in `node.ts`. */
-import { memberWarnings } from '../admin/status.js';
-import { peerProblems, type PeerWarnings } from '../api/problems/peer.js';
+import { createPeerProblems } from '../admin/peer-problems.js';
+import type { PeerWarnings } from '../api/problems/peer.js';
 import { storeWarnings } from '../cluster/store-damage.js';
 import { nodeRangeWarnings } from '../cluster/joining/pod-range.js';
-import { diskProblems, problemLister } from '../cluster/problems.js';
 import { createAlerts } from '../features/alerts/feature.js';
 import { NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
@@ -67,14 +66,11 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
   const server = `https://${config.listenAddress ?? '127.0.0.1'}:${config.apiPort}`;
   const projects = createProjectCommands({ ownApi: () => ({ server, ca: keyring.trustedPem }) });
   const warnings = (): PeerWarnings[] => [...coreWarnings(peer), ...all.warnings()];
-  const problems = problemLister(base, replica, () => [
-    ...diskProblems(mesh.membership.members()),
-    ...peerProblems([...warnings(), memberWarnings(replica, mesh)]),
-  ]);
+  const { problems, ...noticed } = createPeerProblems(base, peer, warnings);
   const alerts = createAlerts({ ...base, replica, problems, fresh: () => reads.fresh(undefined), nodeName, clusterId });
   const builds = createBuilds(servers.calls);
   const upkeep = [shutdown, reboots, alerts, rebalancing, createProjectData({ ...base, client, calls: servers.calls })];
-  const all = combineFeatures([rotation, workers, registry, builds, backups, projects, federation, ...upkeep]);
+  const all = combineFeatures([rotation, workers, registry, builds, backups, projects, federation, ...upkeep, noticed]);
 
   return {
     ...all,

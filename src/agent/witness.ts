@@ -5,6 +5,8 @@
  */
 import '../base/polyfill.js';
 import { join } from 'node:path';
+import { witnessVersion } from '../api/features/version.js';
+import { packageVersion } from '../platform/host/package-version.js';
 import { systemClock } from '../base/clock.js';
 import { deferred } from '../base/deferred.js';
 import { makeDirectories } from '../base/directories.js';
@@ -52,7 +54,7 @@ export async function runWitness(config: AgentConfig, { signal, onProgress, onRe
   await scrubStore(base, store);
   keepFewTexts();
   const mesh = createMesh(base, config, address, listenHostOf(config, address), enrolment, gate, {
-    version: 'witness',
+    version: witnessVersion(packageVersion()),
     witness: true,
     displaced: true,
   });

@@ -57,6 +57,13 @@ export function diskFaultOf(member: Member): string | undefined {
   return typeof diskFault === 'string' && diskFault !== '' && member.liveness !== 'dead' ? diskFault : undefined;
 }
 
+/** Its store knows of a full or hung disk at the first write, long before the next probe. */
+function cannotWrite(member: Member): boolean {
+  const { storeTrouble } = attributesOf(member);
+  const hasStopped = (storeTrouble === 'full' || storeTrouble === 'hung') && member.liveness !== 'dead';
+  return hasStopped || diskFaultOf(member) !== undefined;
+}
+
 /** The members that are nodes, or may be. */
 const nodesOf = (membership: MembershipView) =>
   membership.members().filter((member) => attributesOf(member).displaced !== true);
@@ -144,7 +151,8 @@ function nodesWithoutRenewal(
 ): (nodes: readonly Stored<Node>[]) => Stored<Node>[] {
   let seen = new Map<string, { readonly version: string; readonly atMs: number }>();
   return (nodes) => {
-    const [before, nowMs] = [seen, clock.monotonicMs()];
+    const before = seen;
+    const nowMs = clock.monotonicMs();
     seen = new Map();
     return nodes.filter(({ metadata: { name, labels } }) => {
       if (labels?.[KUBELET_LABEL] === undefined) return true;
@@ -199,7 +207,7 @@ export function createNodeLiveness(
     const found = holders(name);
     return found.length === 0 ? undefined : found.some(({ liveness }) => liveness !== 'dead');
   };
-  const hasDiskFault = (name: string) => holders(name).some((member) => diskFaultOf(member) !== undefined);
+  const hasDiskFault = (name: string) => holders(name).some(cannotWrite);
   const states = () => new Map(membership.members().map(({ name }) => [name, `${alive(name)} ${hasDiskFault(name)}`]));
   return {
     isAlive: alive,

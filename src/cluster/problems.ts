@@ -22,6 +22,7 @@ export function problemLister(
   deps: TenantWorkDeps & { readonly clock: Clock },
   store: ProblemStore,
   local?: Rule,
+  witnesses: () => NonNullable<World['witnesses']> = () => [],
 ): () => readonly Problem[] {
   const { clock } = deps;
   const tenants = new TenantWork(deps, 'problems');
@@ -31,7 +32,7 @@ export function problemLister(
   return () => {
     const beganMs = clock.monotonicMs();
     if (beganMs < untilMs) return last;
-    last = rules({ ...worldOf(store, clock.nowMs()), tenants });
+    last = rules({ ...worldOf(store, clock.nowMs()), tenants, witnesses: witnesses() });
     const endedMs = clock.monotonicMs();
     untilMs = endedMs + Math.min((endedMs - beganMs) * REUSE_FACTOR, MAX_REUSE_MS);
     return last;

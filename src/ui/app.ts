@@ -96,10 +96,14 @@ export function useApp(): App {
 /** Follows the objects of a kind while the calling component is shown: those of the chosen namespace by default. */
 export function useObjects<T extends KubeObject>(
   kind: KindOf<T>,
-  { namespace, query }: { readonly namespace?: string; readonly query?: string } = {},
+  {
+    namespace,
+    query,
+    isNeeded = true,
+  }: { readonly namespace?: string; readonly query?: string; readonly isNeeded?: boolean } = {},
 ): Collection<T> {
   const app = useApp();
   const collection = app.collection(kind, namespace ?? app.namespace.value, query);
-  useEffect(() => collection.open(LINGER_MS), [collection]);
+  useEffect(() => (isNeeded ? collection.open(LINGER_MS) : undefined), [collection, isNeeded]);
   return collection;
 }

@@ -1,5 +1,6 @@
 /** The kinds that views follow, with their types. */
 import { BACKUP_GROUP, type BackupRestore, type BackupSchedule } from '../api/backups/resources.js';
+import { GATEWAY_GROUP } from '../api/gateway/references.js';
 import type { DaemonSet, Deployment, ReplicaSet, StatefulSet, ControllerRevision } from '../api/types/apps-v1.js';
 import type { CronJob, Job } from '../api/types/batch-v1.js';
 import type { Lease } from '../api/types/coordination-v1.js';
@@ -15,6 +16,7 @@ import type {
   Service,
 } from '../api/types/core-v1.js';
 import type { EndpointSlice } from '../api/types/discovery-v1.js';
+import type { Gateway, GRPCRoute, HTTPRoute, TLSRoute } from '../api/types/gateway-v1.js';
 import type { Ingress } from '../api/types/networking-v1.js';
 import type { KindOf } from './model/kinds.js';
 
@@ -52,5 +54,9 @@ export const JOBS = of<Job>('batch', 'Job', 'jobs');
 export const CRON_JOBS = of<CronJob>('batch', 'CronJob', 'cronjobs');
 export const ENDPOINT_SLICES = of<EndpointSlice>('discovery.k8s.io', 'EndpointSlice', 'endpointslices');
 export const INGRESSES = of<Ingress>('networking.k8s.io', 'Ingress', 'ingresses');
+export const GATEWAYS = of<Gateway>(GATEWAY_GROUP, 'Gateway', 'gateways');
+export const HTTP_ROUTES = of<HTTPRoute>(GATEWAY_GROUP, 'HTTPRoute', 'httproutes');
+export const GRPC_ROUTES = of<GRPCRoute>(GATEWAY_GROUP, 'GRPCRoute', 'grpcroutes');
+export const TLS_ROUTES = of<TLSRoute>(GATEWAY_GROUP, 'TLSRoute', 'tlsroutes');
 export const BACKUP_SCHEDULES = of<BackupSchedule>(BACKUP_GROUP, 'BackupSchedule', 'backupschedules', false);
 export const BACKUP_RESTORES = of<BackupRestore>(BACKUP_GROUP, 'BackupRestore', 'backuprestores', false);

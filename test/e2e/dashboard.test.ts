@@ -64,6 +64,33 @@ subjects: [{ kind: ServiceAccount, name: viewer, namespace: default }]
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: view }
 `;
 
+const ROUTED = `apiVersion: apps/v1
+kind: Deployment
+metadata: {name: routed}
+spec:
+  selector: {matchLabels: {app: routed}}
+  template:
+    metadata: {labels: {app: routed}}
+    spec:
+      terminationGracePeriodSeconds: 0
+      containers: [{name: c, image: 'busybox:skein', command: [httpd, -f], ports: [{containerPort: 80, hostPort: 8082}]}]
+---
+apiVersion: v1
+kind: Service
+metadata: {name: routed}
+spec: {selector: {app: routed}, ports: [{port: 80}]}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: routed}
+spec: {gatewayClassName: skein, listeners: [{name: web, protocol: HTTP, port: 8081}]}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: routed}
+spec: {parentRefs: [{name: routed}], hostnames: [routed.test], rules: [{backendRefs: [{name: routed, port: 80}]}]}
+`;
+
 const BLOG = `name: blog
 services:
   web:
@@ -213,6 +240,17 @@ describe('the dashboard', function () {
     await page.getByRole('log').getByText('serving').waitFor();
     await page.getByRole('tab', { name: 'Volumes' }).click();
     await row(/^site/).waitFor();
+  });
+
+  it('shows the addresses of a Gateway route and of a host port', async () => {
+    await cluster.kubectlMust(1, ['apply', '-f', '-'], { input: ROUTED });
+    await view('Overview');
+    for (const name of ['http://routed.test:8081/', /^http:\/\/[\d.]+:8082$/])
+      await row(/^routed/)
+        .getByRole('link', { name, exact: true })
+        .waitFor();
+    await cluster.kubectlMust(1, ['delete', '-f', '-'], { input: ROUTED });
+    await row(/^routed/).waitFor({ state: 'detached' });
   });
 
   it("shows exactly the peer's problems, and never calls an unknown state healthy", async () => {

@@ -4,6 +4,9 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { releaseOf } from '../../src/api/features/version.js';
+import { packageVersion } from '../../src/platform/host/package-version.js';
+import type { Json } from './harness/api.js';
 import { MAIN } from './harness/program.js';
 import { localAgents, type LocalAgent } from './harness/local-agent.js';
 import { eventually } from '../support/eventually.js';
@@ -39,6 +42,8 @@ describe('a witness', function () {
     await eventually('the witness is gone', 30_000, async () => (await second.status()).view?.voters.length === 2);
     await witness.start(MAIN, ...asWitness);
     await second.ready(3);
+    const releases = (await second.status()).peers.map(({ version }: Json) => releaseOf(version));
+    assert.deepEqual(releases, Array(3).fill(packageVersion()));
     await first.kill();
     const api = await second.open();
     const write = () => api.call('POST', LEASES, { metadata: { generateName: 'lease-' } });

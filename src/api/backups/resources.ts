@@ -123,6 +123,15 @@ export interface UnsavedData {
   readonly isSkipped?: boolean;
 }
 
+/** The claims that a backup skipped because of their annotation, which may be gone by now. */
+export interface SkippedClaims {
+  readonly backup: string;
+  /** `NAMESPACE/NAME` */
+  readonly claims: readonly string[];
+  /** It skipped more than are listed. */
+  readonly isPartial?: boolean;
+}
+
 export interface BackupScheduleStatus {
   /** What the last backup does not hold; at most 200 items, first those that had not been accepted. */
   readonly unsaved?: readonly UnsavedData[] | undefined;
@@ -135,6 +144,8 @@ export interface BackupScheduleStatus {
   readonly lastTrial?: Run;
   readonly lastGoodBackup?: string;
   readonly lastGoodTime?: string;
+  /** It applies only if it names `lastGoodBackup`, which earlier releases change without it. */
+  readonly lastGoodSkipped?: SkippedClaims | undefined;
   readonly lastGoodTrialTime?: string;
   /** Why old backups could not be removed. */
   readonly retentionFailure?: string | undefined;

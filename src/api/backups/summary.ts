@@ -5,7 +5,9 @@ import {
   isFinished,
   type BackupRestore,
   type BackupSchedule,
+  type BackupScheduleStatus,
   type Run,
+  type SkippedClaims,
   type UnsavedData,
 } from './resources.js';
 
@@ -14,6 +16,8 @@ export interface BackupHealth {
   readonly suspended: boolean;
   /** When the last complete backup began. */
   readonly lastGoodTime?: string | undefined;
+  /** The claims that this backup does not hold, although they existed. */
+  readonly lastGoodSkipped?: SkippedClaims | undefined;
   readonly lastGoodTrialTime?: string | undefined;
   readonly nextTime?: string | undefined;
   readonly lastResult?: Run['result'] | undefined;
@@ -21,10 +25,26 @@ export interface BackupHealth {
 
 const OVERDUE_MS = 3_600_000;
 
+const MAX_SKIPPED = 500;
+const CLAIM = 'the claim ';
+
+export const claimText = (name: string): string => `${CLAIM}${name}`;
+
+export function skippedClaims(backup: string, unsaved: readonly UnsavedData[]): SkippedClaims {
+  const all = unsaved.filter((one) => one.isSkipped).map((one) => `${one.namespace}/${one.what.slice(CLAIM.length)}`);
+  return { backup, claims: all.slice(0, MAX_SKIPPED), ...(all.length > MAX_SKIPPED && { isPartial: true }) };
+}
+
+/** For the backup of an earlier release, what the last run did not save is the best that is known. */
+function skippedByLastGood({ lastGoodBackup = '', lastGoodSkipped, unsaved = [] }: BackupScheduleStatus) {
+  return lastGoodSkipped?.backup === lastGoodBackup ? lastGoodSkipped : skippedClaims(lastGoodBackup, unsaved);
+}
+
 export const healthOf = ({ metadata, spec, status = {} }: BackupSchedule): BackupHealth => ({
   name: metadata.name ?? '',
   suspended: spec.suspend === true,
   lastGoodTime: status.lastGoodTime,
+  lastGoodSkipped: skippedByLastGood(status),
   lastGoodTrialTime: status.lastGoodTrialTime,
   nextTime: status.nextTime,
   lastResult: status.lastRun?.result,

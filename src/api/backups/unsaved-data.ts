@@ -8,6 +8,7 @@ import { claimClassifier, objectsOf, type StoredObject } from './contents.js';
 import { includedPathsOf, isWithin, type HostPath } from './host-paths.js';
 import type { UnsavedData } from './resources.js';
 import { hostPathOf, outsideStorageOf, podOf, writtenVolumes } from './workloads.js';
+import { claimText } from './summary.js';
 
 /** Paths that every machine has, and that hold no user's data. */
 const SYSTEM_PATHS = [
@@ -52,7 +53,9 @@ export function omissionsOf(objects: readonly StoredObject[], included: readonly
     if (!pod || isPast) continue;
     const asked = includedPathsOf(pod);
     for (const volume of writtenVolumes(pod.spec).filter(holdsData)) {
-      const [what, path, node] = [outsideStorageOf(volume), hostPathOf(volume) ?? '', pod.spec?.nodeName];
+      const what = outsideStorageOf(volume);
+      const path = hostPathOf(volume) ?? '';
+      const node = pod.spec?.nodeName;
       const isIncluded = includedIn
         .get(namespace)
         ?.some((one) => isWithin(path, one.path) && (!node || node === one.node));
@@ -63,10 +66,11 @@ export function omissionsOf(objects: readonly StoredObject[], included: readonly
   }
   const dataOf = claimClassifier(objectsOf<PersistentVolume>(objects, PERSISTENTVOLUMES));
   for (const claim of objectsOf<PersistentVolumeClaim>(objects, PERSISTENTVOLUMECLAIMS)) {
-    const [{ namespace = '', name }, data] = [claim.metadata, dataOf(claim)];
+    const { namespace = '', name = '' } = claim.metadata;
+    const data = dataOf(claim);
     const isWritable = claim.spec?.accessModes?.some((mode) => mode !== 'ReadOnlyMany') ?? true;
-    if (data === 'skipped') add({ namespace, what: `the claim ${name}`, isSkipped: true });
-    if (data === 'foreign' && isWritable) add({ namespace, what: `the claim ${name}` });
+    if (data === 'skipped') add({ namespace, what: claimText(name), isSkipped: true });
+    if (data === 'foreign' && isWritable) add({ namespace, what: claimText(name) });
   }
   return {
     unsaved: [...unsaved].sort(([a], [b]) => compareText(a, b)).map(([, data]) => data),

@@ -3,23 +3,25 @@ import { groupBy } from '../../base/group-by.js';
 import { releaseOf } from '../features/version.js';
 import { LEASES, NETWORKPOLICIES, NODES } from '../resource.js';
 import { groupOf } from '../storage/lease-notes.js';
-import type { Stored } from '../object.js';
-import type { Node } from '../types/core-v1.js';
 import { CLUSTER, MINUTE_MS, problem, type Problem, type World } from './problem.js';
 import { someOf } from './text.js';
 
 /** The time that an upgrade of all machines may take. */
 const UPGRADE_MS = 60 * MINUTE_MS;
 
-const namesOf = (nodes: readonly Stored<Node>[]) =>
+const namesOf = (machines: readonly { readonly metadata: { readonly name: string } }[]) =>
   someOf(
-    nodes.map(({ metadata }) => metadata.name),
+    machines.map(({ metadata }) => metadata.name),
     5,
   );
 
-export function releaseProblems({ list }: World): Problem[] {
-  const releases = [...groupBy(list(NODES), ({ status }) => releaseOf(status?.nodeInfo?.kubeletVersion))].flatMap(
-    ([release, nodes]) => (release === undefined ? [] : `${release} on ${namesOf(nodes)}`),
+export function releaseProblems({ list, witnesses = [] }: World): Problem[] {
+  const machines = [
+    ...list(NODES).map(({ metadata, status }) => ({ metadata, release: releaseOf(status?.nodeInfo?.kubeletVersion) })),
+    ...witnesses.map(({ name, release }) => ({ metadata: { name: `the witness ${name}` }, release })),
+  ];
+  const releases = [...groupBy(machines, ({ release }) => release)].flatMap(([release, same]) =>
+    release === undefined ? [] : `${release} on ${namesOf(same)}`,
   );
   if (releases.length < 2) return [];
   // In 0.3.0 each volume of a group has its own Lease (ADR 74).

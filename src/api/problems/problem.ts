@@ -25,6 +25,8 @@ export interface World {
   readonly tenants?: { run(namespace: string, check: () => Problem[]): Problem[] | undefined };
   /** The registered peers that are not in this part of the cluster. */
   readonly missing: readonly { readonly name: string; readonly witness?: boolean }[];
+  /** The witnesses that this peer hears. They have no Node that would name their release. */
+  readonly witnesses?: readonly { readonly name: string; readonly release: string }[];
   /** The names of removed peers that no registered peer has now. */
   readonly removed?: readonly string[];
   /** Undefined while there is no sequencer. */

@@ -1,9 +1,11 @@
-/** Where a Service is reached from outside the cluster. Pure. */
+/** Where a Service or a pod is reached from outside the cluster, by the statuses that their controllers write. Pure. */
 import { groupBy } from '../../base/group-by.js';
 import { keyOf } from '../object.js';
 import { isReady } from '../readiness.js';
-import type { Node, Service, ServicePort } from '../types/core-v1.js';
+import type { Node, Pod, Service, ServicePort } from '../types/core-v1.js';
 import type { Ingress } from '../types/networking-v1.js';
+import { gatewayRoutes, type GatewaySources } from './gateway-routes.js';
+import { bracketed, urlOf, type RoutedUrl } from './urls.js';
 
 /** Nothing says which protocol most ports speak. These usually serve web pages. */
 const SCHEMES = new Map<string | number | undefined, string>([
@@ -13,8 +15,6 @@ const SCHEMES = new Map<string | number | undefined, string>([
 
 /** Whether a browser can open the address. */
 export const isLink = (address: string): boolean => /^https?:\/\/[^*]/.test(address);
-
-const bracketed = (host: string) => (host.includes(':') ? `[${host}]` : host);
 
 function addressAt(host: string, number: number, { protocol = 'TCP', ...port }: ServicePort): string {
   const place = `${bracketed(host)}:${number}`;
@@ -29,7 +29,17 @@ function hostOf({ status }: Service | Ingress): string | undefined {
   return first?.ip ?? first?.hostname;
 }
 
-function routesOf(ingress: Ingress): { readonly service: string; readonly url: string }[] {
+/** Adds the port to the URL of an Ingress. Its status lists ports that are not the standard ones, HTTP first. */
+export function withIngressPort(url: string, ingress: Ingress | undefined): string {
+  const ports = ingress?.status?.loadBalancer?.ingress?.[0]?.ports;
+  const port = ports?.length === 2 ? ports[url.startsWith('https:') ? 1 : 0]?.port : undefined;
+  // Other controllers list the standard ports too, in any order.
+  if (port === undefined || port === 80 || port === 443) return url;
+  const [scheme, , host, ...path] = url.split('/');
+  return [scheme, '', `${host}:${port}`, ...path].join('/');
+}
+
+function routesOf(ingress: Ingress): RoutedUrl[] {
   const { rules = [], tls = [], defaultBackend } = ingress.spec ?? {};
   const secured = new Set(tls.flatMap(({ hosts = [] }) => hosts));
   return [
@@ -41,14 +51,18 @@ function routesOf(ingress: Ingress): { readonly service: string; readonly url: s
     const host = named || hostOf(ingress);
     if (!host || !backend?.service) return [];
     const scheme = secured.has(host) || secured.has(host.replace(/^[^.]*/, '*')) ? 'https' : 'http';
-    const url = `${scheme}://${bracketed(host)}${path.startsWith('/') ? path : '/'}`;
+    const url = withIngressPort(urlOf(scheme, host, undefined, path.startsWith('/') ? path : '/'), ingress);
     return [{ service: `${ingress.metadata.namespace}/${backend.service.name}`, url }];
   });
 }
 
-/** Gives the URLs of a Service's Ingresses, then one address for each port that it publishes. */
-export function addressFinder(ingresses: readonly Ingress[], nodes: readonly Node[]): (service: Service) => string[] {
-  const routes = groupBy(ingresses.flatMap(routesOf), ({ service }) => service);
+/** Gives the URLs of a Service's Ingresses and Gateway routes, then one address for each port that it publishes. */
+export function addressFinder(
+  ingresses: readonly Ingress[],
+  nodes: readonly Node[],
+  gateways: GatewaySources = {},
+): (service: Service) => string[] {
+  const routes = groupBy([...ingresses.flatMap(routesOf), ...gatewayRoutes(gateways)], ({ service }) => service);
   const ofNodes = nodes.filter(isReady).flatMap(({ status }) => status?.addresses ?? []);
   const node = ofNodes.find(({ type }) => type === 'ExternalIP') ?? ofNodes.find(({ type }) => type === 'InternalIP');
   return (service) => {
@@ -59,4 +73,19 @@ export function addressFinder(ingresses: readonly Ingress[], nodes: readonly Nod
     });
     return [...(routes.get(keyOf(service)) ?? []).map(({ url }) => url), ...published];
   };
+}
+
+/** The ports that a running pod has on its machine. One on a loopback address is no link, and names the machine. */
+export function hostPortsOf({ metadata, spec, status }: Pod): string[] {
+  if (!spec || status?.phase !== 'Running' || metadata.deletionTimestamp) return [];
+  const running = [...spec.containers, ...(spec.initContainers ?? []).filter((one) => one.restartPolicy === 'Always')];
+  return running
+    .flatMap((container) => container.ports ?? [])
+    .flatMap(({ hostPort, hostIP = '', containerPort, name, protocol = 'TCP' }) => {
+      const host = ['', '0.0.0.0', '::'].includes(hostIP) ? status.hostIP : hostIP;
+      if (!hostPort || host === undefined) return [];
+      const address = addressAt(host, hostPort, { port: containerPort, protocol, ...(name && { name }) });
+      const isLoopback = hostIP.startsWith('127.') || hostIP === '::1';
+      return isLoopback ? `${address.replace(/^https?:\/\//, '')} on ${spec.nodeName}` : address;
+    });
 }

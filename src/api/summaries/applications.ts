@@ -5,9 +5,10 @@ import { groupBy } from '../../base/group-by.js';
 import { compareText } from '../../base/text-order.js';
 import { PROJECT_ANNOTATION, PROJECT_LABEL, SERVICE_LABEL } from '../skein/compose-labels.js';
 import type { Stored } from '../object.js';
-import type { Node, Service } from '../types/core-v1.js';
+import type { Node, Pod, Service } from '../types/core-v1.js';
 import type { Ingress } from '../types/networking-v1.js';
-import { addressFinder, isLink } from './addresses.js';
+import { addressFinder, hostPortsOf, isLink } from './addresses.js';
+import type { GatewaySources } from './gateway-routes.js';
 import { imagesOf, templateOf, workloadState, type Tone, type WorkloadObject } from './workload-state.js';
 
 export interface Runnable {
@@ -35,11 +36,13 @@ export interface Application extends Runnable {
   readonly components: readonly Component[];
 }
 
-export interface ApplicationSources {
+export interface ApplicationSources extends GatewaySources {
   readonly workloads: readonly Stored<WorkloadObject>[];
   readonly services: readonly Service[];
   readonly ingresses: readonly Ingress[];
   readonly nodes: readonly Node[];
+  /** Needed only if a workload {@link hasHostPorts}. */
+  readonly pods?: readonly Pod[] | undefined;
 }
 
 const WORST_FIRST: readonly Tone[] = ['bad', 'busy', 'good', 'idle'];
@@ -49,12 +52,30 @@ const projectOf = ({ metadata }: WorkloadObject) => metadata.labels?.[PROJECT_LA
 const listed = (addresses: readonly string[]) =>
   [...new Set(addresses)].sort((a, b) => Number(isLink(b)) - Number(isLink(a))).slice(0, MAX_ADDRESSES);
 
-function componentReader({
-  services,
-  ingresses,
-  nodes,
-}: ApplicationSources): (workload: Stored<WorkloadObject>) => Component {
-  const addressesOf = addressFinder(ingresses, nodes);
+/** On the machine's network, a pod gets a host port for each port that it declares. */
+export function hasHostPorts(workload: WorkloadObject): boolean {
+  const { containers = [], initContainers = [], hostNetwork } = templateOf(workload)?.spec ?? {};
+  return [...containers, ...initContainers].some(({ ports }) => ports?.some(({ hostPort }) => hostNetwork || hostPort));
+}
+
+/** Gives the host ports of a workload's pods, which carry the labels of its template. */
+function hostPortFinder(pods: readonly Pod[]): (workload: WorkloadObject) => string[] {
+  const open = pods.map((pod) => ({ pod, addresses: hostPortsOf(pod) })).filter((one) => one.addresses.length > 0);
+  const byNamespace = groupBy(open, ({ pod }) => pod.metadata.namespace);
+  return (workload) => {
+    const labels = Object.entries(templateOf(workload)?.metadata?.labels ?? {});
+    if (labels.length === 0 || !hasHostPorts(workload)) return [];
+    return (byNamespace.get(workload.metadata.namespace) ?? [])
+      .filter(({ pod }) => labels.every(([key, value]) => pod.metadata.labels?.[key] === value))
+      .flatMap(({ addresses }) => addresses)
+      .sort(compareText);
+  };
+}
+
+function componentReader(sources: ApplicationSources): (workload: Stored<WorkloadObject>) => Component {
+  const { services, ingresses, nodes, pods = [] } = sources;
+  const addressesOf = addressFinder(ingresses, nodes, sources);
+  const ofPods = hostPortFinder(pods);
   const exposed = services
     .map((service) => ({
       namespace: service.metadata.namespace,
@@ -79,7 +100,7 @@ function componentReader({
       state,
       tone,
       ...(workload.kind === 'Job' || workload.kind === 'CronJob' ? { ready: 0, wanted: 0 } : { ready, wanted }),
-      addresses: listed(addresses),
+      addresses: listed([...addresses, ...ofPods(workload)]),
       images: imagesOf(template),
     };
   };

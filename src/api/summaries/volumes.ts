@@ -79,10 +79,20 @@ const copiesIn = ({ current, outdated, copiedAtMs, isIdle }: CopyState): Copy[] 
   ...outdated.map((node) => ({ node, isCurrent: false, copiedAtMs: copiedAtMs.get(node) })),
 ];
 
-/** A complete backup has every claim that was bound when it began. */
-function backupOf(data: ClaimData, created: readonly (string | undefined)[], time: string | undefined) {
+/** Gives the newest complete backup that is not known to have skipped a claim. */
+function lastBackupFinder(schedules: readonly BackupHealth[]): (claim: string) => BackupHealth | undefined {
+  const newestFirst = schedules
+    .toSorted((a, b) => compareText(b.lastGoodTime ?? '', a.lastGoodTime ?? ''))
+    .map((health) => ({ health, skipped: new Set(health.lastGoodSkipped?.claims) }));
+  return (claim) => newestFirst.find(({ skipped }) => !skipped.has(claim))?.health;
+}
+
+/** A complete backup has every other claim that was bound when it began. */
+function backupOf(data: ClaimData, created: readonly (string | undefined)[], last: BackupHealth | undefined) {
+  const time = last?.lastGoodTime;
   if (data === 'skipped' || data === 'transient' || data === 'foreign') return 'excluded';
   if (data !== 'saved' || time === undefined) return 'none';
+  if (last?.lastGoodSkipped?.isPartial) return undefined;
   return created.every((one = '') => Date.parse(one) < Date.parse(time)) ? { time } : 'none';
 }
 
@@ -119,10 +129,7 @@ export function volumeSummaries(sources: VolumeSources, only = ''): VolumeSummar
     leases && nodes && copyStateOf(volume, ownerLeaseOf(volume.metadata.name, leaseNamed), (node) => ready.has(node));
   const users = podsByClaim(pods);
   const dataOf = claimClassifier(volumes ?? []);
-  const backupTime = schedules
-    ?.flatMap(({ lastGoodTime }) => lastGoodTime ?? [])
-    .sort()
-    .at(-1);
+  const lastBackupOf = lastBackupFinder(schedules ?? []);
   const claimed = claims.map((claim): VolumeSummary => {
     const { namespace, name, labels, creationTimestamp } = claim.metadata;
     const volume = boundVolumeOf(claim, (one) => volumeNamed.get(one));
@@ -143,7 +150,7 @@ export function volumeSummaries(sources: VolumeSources, only = ''): VolumeSummar
       backup:
         volumes &&
         schedules &&
-        backupOf(dataOf(claim), [creationTimestamp, volume?.metadata.creationTimestamp], backupTime),
+        backupOf(dataOf(claim), [creationTimestamp, volume?.metadata.creationTimestamp], lastBackupOf(keyOf(claim))),
     };
   });
   const released = (volumes ?? []).filter(({ status }) => status?.phase === 'Released');

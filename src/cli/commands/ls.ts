@@ -1,5 +1,6 @@
 /** `skein ls`: the applications of the dashboard's Overview. */
 import type { Command } from 'commander';
+import { GATEWAYS, GRPCROUTES, HTTPROUTES, TLSROUTES } from '../../api/gateway/resources.js';
 import {
   CRONJOBS,
   DAEMONSETS,
@@ -7,11 +8,13 @@ import {
   INGRESSES,
   JOBS,
   NODES,
+  PODS,
   SERVICES,
   STATEFULSETS,
   type ResourceRef,
 } from '../../api/resource.js';
-import { applicationsOf, readyText, type Application } from '../../api/summaries/applications.js';
+import { applicationsOf, hasHostPorts, readyText, type Application } from '../../api/summaries/applications.js';
+import type { GatewaySources } from '../../api/summaries/gateway-routes.js';
 import type { WorkloadObject } from '../../api/summaries/workload-state.js';
 import type { CliContext } from '../context.js';
 import { addListingOptions, openListing, type ListingFlags } from '../listing.js';
@@ -39,16 +42,36 @@ function rowOf(application: Application): string[] {
   ];
 }
 
+type Related = Awaited<ReturnType<typeof openListing>>['related'];
+
+/** The objects that give the workloads addresses. */
+async function exposureOf(workloads: readonly WorkloadObject[], related: Related) {
+  return {
+    services: (await related(SERVICES)) ?? [],
+    ingresses: (await related(INGRESSES)) ?? [],
+    nodes: (await related(NODES)) ?? [],
+    pods: workloads.some(hasHostPorts) ? await related(PODS) : undefined,
+    ...(await gatewaySources(related)),
+  };
+}
+
+async function gatewaySources(related: Related): Promise<GatewaySources> {
+  const [httpRoutes, grpcRoutes, tlsRoutes] = await Promise.all([
+    related(HTTPROUTES),
+    related(GRPCROUTES),
+    related(TLSROUTES),
+  ]);
+  if (![httpRoutes, grpcRoutes, tlsRoutes].some((routes) => routes?.length)) return {};
+  // A route may attach to a Gateway of another namespace.
+  const gateways = (await related(GATEWAYS, '')) ?? (await related(GATEWAYS));
+  return { gateways, httpRoutes, grpcRoutes, tlsRoutes };
+}
+
 async function ls(flags: ListingFlags, context: CliContext): Promise<void> {
   const { items: deployments, related } = await openListing(DEPLOYMENTS as ResourceRef<WorkloadObject>, flags, context);
-  const [others, services = [], ingresses = [], nodes = []] = await Promise.all([
-    Promise.all([STATEFULSETS, DAEMONSETS, JOBS, CRONJOBS].map((kind) => related(kind as ResourceRef<WorkloadObject>))),
-    related(SERVICES),
-    related(INGRESSES),
-    related(NODES),
-  ]);
-  const workloads = [...deployments, ...others.flatMap((list) => list ?? [])];
-  const items = applicationsOf({ workloads, services, ingresses, nodes });
+  const others = [STATEFULSETS, DAEMONSETS, JOBS, CRONJOBS].map((kind) => related(kind as ResourceRef<WorkloadObject>));
+  const workloads = [...deployments, ...(await Promise.all(others)).flatMap((list) => list ?? [])];
+  const items = applicationsOf({ workloads, ...(await exposureOf(workloads, related)) });
   if (flags.output === 'json') context.stdout.write(jsonText({ items }));
   else if (items.length === 0)
     context.stderr.write('No applications found: deploy one with `skein up` or `skein apply`.\n');

@@ -2,6 +2,8 @@
 import { LOCALHOST_PORTS } from '../../api/skein/docker-annotations.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Pod, Service } from '../../api/types/core-v1.js';
+import type { Ingress } from '../../api/types/networking-v1.js';
+import { withIngressPort } from '../../api/summaries/addresses.js';
 import { DEFAULT_STORAGE_CLASS } from '../translate/claims.js';
 import { objectName, SERVICE_LABEL } from '../translate/names.js';
 import type { ServicePlan, Translation } from '../translate/translate.js';
@@ -46,14 +48,17 @@ function addressesOf(
   const local = containersOf(workload)
     .flatMap(({ ports = [] }) => ports)
     .map(({ hostPort, protocol, hostIP }) => `${hostPort}/${protocol} at ${hostIP} on ${nodes || 'its machine'}`);
-  return [...urls, ...services.flatMap((one) => publishedAt(one, pods)), ...local].map((text) => `${name}: ${text}`);
+  const ingress = live.find(({ kind }) => kind === 'Ingress') as Ingress | undefined;
+  const routed = urls.map((url) => withIngressPort(url, ingress));
+  return [...routed, ...services.flatMap((one) => publishedAt(one, pods)), ...local].map((text) => `${name}: ${text}`);
 }
 
 function volumesOf({ claims }: Translation, live: readonly KubeObject[]): string[] {
   return claims.flatMap(({ object: { metadata } }) => {
     const claim = live.filter(isClaim).find((one) => one.metadata.name === metadata.name);
     if (!claim) return [];
-    const [granted, wanted] = [claim.status?.capacity?.['storage'], claim.spec?.resources?.requests?.['storage']];
+    const granted = claim.status?.capacity?.['storage'];
+    const wanted = claim.spec?.resources?.requests?.['storage'];
     const growth = granted !== undefined && granted !== wanted ? `; it has ${granted} so far` : '';
     return [`volume ${metadata.name}: ${claimText(claim)}${growth}`];
   });

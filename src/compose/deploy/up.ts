@@ -1,5 +1,6 @@
 /** `up`: observe, resolve the images, plan, and execute. A dry run ends after the plan. */
 import type { Stored } from '../../api/object.js';
+import { INGRESSES } from '../../api/resource.js';
 import { openPortWarnings } from '../../api/skein/open-ports.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { rfc3339Micro } from '../../base/clock.js';
@@ -315,7 +316,8 @@ export async function up(unlocked: Session, source: Source, request: UpRequest):
     const whole = await deploy(session, source, request, facts, images);
     report.progress(`Project ${client.project} is up in the namespace ${client.namespace}.\n`);
     const part = partOf(whole, neededIn(whole, request));
-    for (const line of summaryOf(part, await client.running(), await client.pods(), observed))
+    const live = [...(await client.running()), ...(await client.objects([INGRESSES]))];
+    for (const line of summaryOf(part, live, await client.pods(), observed))
       report.progress(`    ${printable(line)}\n`);
     for (const line of openPortWarnings((await client.nodes()) ?? [], client.namespace)) report.warning(line);
   });

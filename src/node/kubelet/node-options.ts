@@ -1,5 +1,5 @@
 /** Reads the settings that describe this machine's Node. */
-import { SERVES_INGRESSES } from '../../api/skein/ingress-peers.js';
+import { INGRESS_PORTS, SERVES_INGRESSES } from '../../api/skein/ingress-peers.js';
 import type { Taint } from '../../api/types/core-v1.js';
 
 export const EFFECTS = ['NoSchedule', 'PreferNoSchedule', 'NoExecute'] as const;
@@ -27,13 +27,24 @@ export interface NodeObjectSettings {
   readonly cloudProvider: 'none' | 'external';
 }
 
+interface IngressSettings {
+  readonly ingress: boolean;
+  readonly ingressHttpPort: number;
+  readonly ingressHttpsPort: number;
+}
+
+const ingressAnnotations = ({ ingress, ingressHttpPort, ingressHttpsPort }: IngressSettings) => ({
+  [SERVES_INGRESSES]: String(ingress),
+  [INGRESS_PORTS]: `${ingressHttpPort},${ingressHttpsPort}`,
+});
+
 /** @param peer is absent on a worker. */
 export const nodeOptionsOf = (
   config: NodeObjectSettings,
   address: { readonly own: string },
-  peer?: { readonly ingress: boolean },
+  peer?: IngressSettings,
 ) => ({
-  ...(peer && { annotations: { [SERVES_INGRESSES]: String(peer.ingress) } }),
+  ...(peer && { annotations: ingressAnnotations(peer) }),
   labels: Object.fromEntries((config.nodeLabels ?? []).map(parseLabel)),
   taints: (config.nodeTaints ?? []).flatMap((text) => parseTaint(text) ?? []),
   providerId: config.providerId,

@@ -2,14 +2,32 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { isLink } from '../../api/summaries/addresses.js';
-import { applicationsOf, readyText, type Application, type Runnable } from '../../api/summaries/applications.js';
+import {
+  applicationsOf,
+  hasHostPorts,
+  readyText,
+  type Application,
+  type Runnable,
+} from '../../api/summaries/applications.js';
 import { useObjects } from '../app.js';
-import { INGRESSES, NODES, SERVICES } from '../kinds.js';
+import { GATEWAYS, GRPC_ROUTES, HTTP_ROUTES, INGRESSES, NODES, PODS, SERVICES, TLS_ROUTES } from '../kinds.js';
 import { placeOf } from '../places.js';
 import { hrefTo } from '../router.js';
 import { useWorkloads } from '../workloads.js';
 import { Dim, State } from './small.js';
 import { Table, type Column } from './table.js';
+
+function useGatewayRoutes(options: { readonly namespace?: string }) {
+  const httpRoutes = useObjects(HTTP_ROUTES, options).all.value;
+  const grpcRoutes = useObjects(GRPC_ROUTES, options).all.value;
+  const tlsRoutes = useObjects(TLS_ROUTES, options).all.value;
+  const isNeeded = httpRoutes.length + grpcRoutes.length + tlsRoutes.length > 0;
+  // A route may attach to a Gateway of another namespace.
+  const everywhere = useObjects(GATEWAYS, { namespace: '', isNeeded });
+  const isRefused = everywhere.failure.value?.code === 403;
+  const own = useObjects(GATEWAYS, { ...options, isNeeded: isNeeded && isRefused });
+  return { gateways: (isRefused ? own : everywhere).all.value, httpRoutes, grpcRoutes, tlsRoutes };
+}
 
 export function useApplications(namespace?: string) {
   const options = namespace === undefined ? {} : { namespace };
@@ -17,10 +35,9 @@ export function useApplications(namespace?: string) {
   const services = useObjects(SERVICES, options).all.value;
   const ingresses = useObjects(INGRESSES, options).all.value;
   const nodes = useObjects(NODES).all.value;
-  const applications = useMemo(
-    () => applicationsOf({ workloads, services, ingresses, nodes }),
-    [workloads, services, ingresses, nodes],
-  );
+  const pods = useObjects(PODS, { ...options, isNeeded: workloads.some(hasHostPorts) }).all.value;
+  const sources = { workloads, services, ingresses, nodes, pods, ...useGatewayRoutes(options) };
+  const applications = useMemo(() => applicationsOf(sources), Object.values(sources));
   return { applications, complete, failure };
 }
 

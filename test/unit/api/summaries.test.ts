@@ -1,8 +1,9 @@
 /** What `skein ls`, `skein volume list` and the dashboard make of the cluster's objects. */
 import assert from 'node:assert/strict';
+import { healthOf, skippedClaims } from '../../../src/api/backups/summary.js';
 import { ANNOTATION, BEHIND, COPIES, NEARLY_FULL, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { COPIED_AT } from '../../../src/api/storage/lease-notes.js';
-import { addressFinder, isLink } from '../../../src/api/summaries/addresses.js';
+import { addressFinder, hostPortsOf, isLink } from '../../../src/api/summaries/addresses.js';
 import { applicationsOf } from '../../../src/api/summaries/applications.js';
 import { usedBytesOf } from '../../../src/api/summaries/volume-use.js';
 import { copiesText, volumeSummaries, type VolumeSources } from '../../../src/api/summaries/volumes.js';
@@ -51,6 +52,69 @@ describe('the addresses of a Service', () => {
     const find = addressFinder([{ metadata, spec, status: at('10.0.0.1') }], []);
     assert.deepEqual(find({ metadata }), ['https://a.shop.test/x', 'http://b.test/x', 'http://10.0.0.1/']);
     assert.deepEqual(find({ metadata: { ...metadata, namespace: 'other' } }), []);
+  });
+
+  it("have the ports that an Ingress's status names, unless they are the standard ones", () => {
+    const backend = { service: { name: 'web' } };
+    const rules = ['a.test', 'b.test'].map((host) => ({ host, http: { paths: [{ backend }] } }));
+    const spec: Json = { rules, tls: [{ hosts: ['a.test'] }] };
+    const urlsWith = (...ports: number[]) => {
+      const ingress: Json = [{ ip: '10.0.0.1', ports: ports.map((port) => ({ port })) }];
+      return addressFinder([{ metadata, spec, status: { loadBalancer: { ingress } } }], [])({ metadata });
+    };
+    assert.deepEqual(urlsWith(80, 8443), ['https://a.test:8443/', 'http://b.test/']);
+    assert.deepEqual(urlsWith(443, 80), ['https://a.test/', 'http://b.test/']);
+  });
+
+  describe('behind a Gateway', () => {
+    const listeners = [
+      { name: 'http', protocol: 'HTTP', port: 80 },
+      { name: 'https', protocol: 'HTTPS', port: 8443, hostname: '*.shop.test' },
+      { name: 'tls', protocol: 'TLS', port: 5432 },
+    ];
+    const gateways: Json = [{ metadata, spec: { listeners }, status: { addresses: [{ value: 'fd00::1' }] } }];
+    const route = (spec = {}, parent = {}, status = 'True'): Json => ({
+      metadata,
+      spec: { rules: [{ backendRefs: [{ name: 'web' }] }], ...spec },
+      status: { parents: [{ parentRef: { name: 'web', ...parent }, conditions: [{ type: 'Accepted', status }] }] },
+    });
+    const found = (routes: object) => addressFinder([], [], { gateways, ...routes })({ metadata });
+
+    it('are those of the listeners that fit the route', () => {
+      assert.deepEqual(found({ httpRoutes: [route()] }), ['http://[fd00::1]/', 'https://*.shop.test:8443/']);
+      const named = route({ hostnames: ['a.shop.test', 'b.test'] }, { sectionName: 'https' });
+      assert.deepEqual(found({ httpRoutes: [named] }), ['https://a.shop.test:8443/']);
+      assert.deepEqual(found({ grpcRoutes: [named] }), ['a.shop.test:8443']);
+      assert.deepEqual(found({ tlsRoutes: [route({ hostnames: ['db.test'] })] }), ['db.test:5432']);
+    });
+
+    it('are none for a route that is refused, or that sends the Service nothing', () => {
+      const backendRefs = [
+        { name: 'web', weight: 0 },
+        { name: 'web', namespace: 'other' },
+        { name: 'web', kind: 'ServiceImport' },
+      ];
+      assert.deepEqual(found({ httpRoutes: [route({}, {}, 'False'), route({ rules: [{ backendRefs }] })] }), []);
+    });
+  });
+});
+
+describe('the host ports of a pod', () => {
+  const ports = [
+    { containerPort: 80, hostPort: 81 },
+    { containerPort: 80, hostPort: 82, hostIP: '127.0.0.1' },
+    { containerPort: 53, hostPort: 53, hostIP: '10.0.0.9', protocol: 'UDP' },
+    { containerPort: 443 },
+  ];
+  const pod = (phase: string): Json => ({
+    metadata: {},
+    spec: { nodeName: 'h1', containers: [{ ports }] },
+    status: { phase, hostIP: '10.0.0.1' },
+  });
+
+  it('are at its machine while it runs', () => {
+    assert.deepEqual(hostPortsOf(pod('Running')), ['http://10.0.0.1:81', '127.0.0.1:82 on h1', '10.0.0.9:53/udp']);
+    assert.deepEqual(hostPortsOf(pod('Failed')), []);
   });
 });
 
@@ -143,6 +207,22 @@ describe('the summary of a volume', () => {
     assert.equal(summary({ schedules: backedUp(TUESDAY) }).backup, 'none');
     assert.equal(summary({ schedules: [] }).backup, 'none');
     assert.equal(summary({ claims: [claim({ 'backup.skein.dev/skip': 'true' })] }).backup, 'excluded');
+  });
+
+  it('does not count a backup that skipped the claim, whatever its annotation is now', () => {
+    const unsaved = [{ namespace: 'shop', what: 'the claim data', isSkipped: true }];
+    const backupBy = (...statuses: object[]) =>
+      summary({ schedules: statuses.map((status) => healthOf({ metadata: {}, spec: {}, status } as Json)) }).backup;
+    const last = { lastGoodBackup: 'b2', lastGoodTime: FRIDAY };
+    const skipping = { ...last, lastGoodSkipped: skippedClaims('b2', unsaved) };
+    assert.equal(backupBy(skipping), 'none');
+    const thursday = '2026-01-08T00:00:00Z';
+    assert.deepEqual(backupBy(skipping, { lastGoodTime: thursday }), { time: thursday });
+    // An earlier release made these.
+    assert.equal(backupBy({ ...last, unsaved }), 'none');
+    assert.deepEqual(backupBy({ ...last, lastGoodSkipped: skippedClaims('b1', unsaved) }), { time: FRIDAY });
+    const many = Array.from({ length: 501 }, () => ({ ...unsaved[0]!, namespace: 'other' }));
+    assert.equal(backupBy({ ...last, lastGoodSkipped: skippedClaims('b2', many) }), undefined);
   });
 
   it('guesses nothing from what the user may not read', () => {

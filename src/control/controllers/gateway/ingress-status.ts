@@ -1,15 +1,18 @@
 /**
  * Keeps the IngressClass `skein`, and writes to each Ingress of it where it is served: at the addresses of all ready
- * nodes.
+ * nodes. An address whose ports are not the standard ones lists them, that for HTTP first.
  *
  * The class is the default for new Ingresses unless the cluster had a default before.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { CONTROLLER, isServed, missingClassAdvice } from '../../../api/skein/ingress-class.js';
-import { keyOf, splitKey } from '../../../api/object.js';
+import { ingressPortsOf } from '../../../api/skein/ingress-peers.js';
+import { keyOf, splitKey, type Stored } from '../../../api/object.js';
 import { INGRESSCLASSES, INGRESSES, NODES } from '../../../api/resource.js';
+import type { Node } from '../../../api/types/core-v1.js';
 import type { Ingress } from '../../../api/types/networking-v1.js';
+import { compareText } from '../../../base/text-order.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { stateOf } from '../loadbalancer/nodes.js';
@@ -19,6 +22,14 @@ const CLASS_KEY = 'class';
 const ADVICE_INTERVAL_MS = 30 * 60_000;
 const CLASS_NAME = 'skein';
 const DEFAULT = 'ingressclass.kubernetes.io/is-default-class';
+
+/** Undefined for a node that serves no Ingresses now. */
+function entryOf(node: Stored<Node>) {
+  const { address: ip, usable, withoutIngresses } = stateOf(node);
+  if (!usable || withoutIngresses) return undefined;
+  const ports = ingressPortsOf(node)?.map((port) => ({ port, protocol: 'TCP' as const }));
+  return { ip, ...(ports && { ports }) };
+}
 
 export function ingressStatusController(deps: SharedDeps): Controller {
   const { client } = deps;
@@ -41,7 +52,7 @@ export function ingressStatusController(deps: SharedDeps): Controller {
   ingresses.addHandler({ onUpsert: (ingress) => controller.queue.add(keyOf(ingress)) });
   classes.addHandler({ onUpsert: all, onDelete: classChanged });
   nodes.addHandler({
-    onUpsert: (node, before) => (before && isDeepStrictEqual(stateOf(before), stateOf(node)) ? undefined : all()),
+    onUpsert: (node, before) => (before && isDeepStrictEqual(entryOf(before), entryOf(node)) ? undefined : all()),
     onDelete: all,
   });
 
@@ -74,14 +85,17 @@ export function ingressStatusController(deps: SharedDeps): Controller {
     const ingress = ingresses.get(namespace, name);
     if (!ingress) return;
     if (!isServed(ingress, classes.list())) return advise(ingress);
-    const ready = nodes
-      .list()
-      .map(stateOf)
-      .filter(({ usable, withoutIngresses }) => usable && !withoutIngresses);
+    const ready = nodes.list().flatMap((node) => entryOf(node) ?? []);
     // Nobody ready: most likely it is us who cannot see them.
     if (ready.length === 0) return;
-    const wanted = [...new Set(ready.map(({ address }) => address))].toSorted().map((ip) => ({ ip }));
-    const present = (ingress.status?.loadBalancer?.ingress ?? []).map(({ ip }) => ({ ip }));
+    const sorted = ready.toSorted(
+      (a, b) => compareText(a.ip, b.ip) || compareText(JSON.stringify(a), JSON.stringify(b)),
+    );
+    const wanted = sorted.filter(({ ip }, at) => ip !== sorted[at - 1]?.ip);
+    const present = (ingress.status?.loadBalancer?.ingress ?? []).map(({ ip, ports }) => ({
+      ip,
+      ...(ports && { ports }),
+    }));
     if (isDeepStrictEqual(present, wanted)) return;
     try {
       await client.updateStatus(INGRESSES, { ...ingress, status: { loadBalancer: { ingress: wanted } } });

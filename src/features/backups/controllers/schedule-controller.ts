@@ -14,7 +14,7 @@ import {
   type BackupScheduleStatus,
   type Run,
 } from '../../../api/backups/resources.js';
-import { unacceptedBy } from '../../../api/backups/summary.js';
+import { skippedClaims, unacceptedBy } from '../../../api/backups/summary.js';
 import { counted, oneLine } from '../../../api/problems/text.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
@@ -134,7 +134,7 @@ function outcomeOf(manifest: Manifest, schedule: BackupSchedule, { startTime }: 
   const saved = `saved the objects${images ? ', the images' : ''}${paths.length > 0 ? `, ${counted(paths.length, 'path')}` : ''} and ${counted(volumes.length, 'volume')}`;
   return {
     result: 'Succeeded',
-    status: { lastGoodBackup: id, lastGoodTime: startTime, unsaved },
+    status: { lastGoodBackup: id, lastGoodTime: startTime, lastGoodSkipped: skippedClaims(id, all), unsaved },
     ...withWarnings(saved, problems),
   };
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { EVENTS, INGRESSCLASSES, INGRESSES, NODES } from '../../../../../src/api/resource.js';
 import type { Ingress } from '../../../../../src/api/types/networking-v1.js';
+import { INGRESS_PORTS } from '../../../../../src/api/skein/ingress-peers.js';
 import { ingressStatusController } from '../../../../../src/control/controllers/gateway/ingress-status.js';
 import { harness, type Harness } from '../harness.js';
 
@@ -43,6 +44,21 @@ describe('where Ingresses are served', () => {
     await create('theirs', { ingressClassName: 'nginx' });
     await h.clock.advance(10);
     assert.deepEqual(['ours', 'old', 'theirs'].map(addresses), [[{ ip: '10.0.0.1' }], [{ ip: '10.0.0.1' }], undefined]);
+  });
+
+  it('names the ports of a node that has other than the standard ones', async () => {
+    await h.run(ingressStatusController(h));
+    await create('ours', { ingressClassName: 'skein' });
+    const publish = async (ports: string) => {
+      for (const { metadata } of h.client.all(NODES))
+        await h.client.patch(NODES, '', metadata.name, 'merge', {
+          metadata: { annotations: { [INGRESS_PORTS]: ports } },
+        });
+      await h.clock.advance(10);
+      return addresses('ours')?.[0]?.ports?.map(({ port }) => port);
+    };
+    assert.deepEqual(await publish('8080,8443'), [8080, 8443]);
+    for (const ports of ['80,443', '1,99999', 'x']) assert.equal(await publish(ports), undefined);
   });
 
   it('offers an alias for a missing class, which opens nothing that Traefik guards and yields to a real class', async () => {

@@ -7,7 +7,7 @@ import {
   type BackupSchedule,
   type BackupScheduleSpec,
 } from '../../../../../src/api/backups/resources.js';
-import { backupWarnings } from '../../../../../src/api/backups/summary.js';
+import { backupWarnings, healthOf } from '../../../../../src/api/backups/summary.js';
 import type { KubeObject } from '../../../../../src/api/object.js';
 import { EVENTS, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../../../../src/api/resource.js';
 import { ANNOTATION, COPIES, NESTED_SUBVOLUMES, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
@@ -253,6 +253,20 @@ describe('a backup schedule', () => {
       { node: 'one', namespace: 'ns', pod: 'db', container: 'c', command: ['dump', 'a b'], timeoutMs: 600_000 },
     ]);
     assert.deepEqual(fake.done.slice(fake.done.indexOf('capture') + 1, -2), ['hook', 'hold', 'volume', 'volume']);
+  });
+
+  it('says which claims the last good backup skipped, until another one holds them', async () => {
+    seedClaim('cache', { 'backup.skein.dev/skip': 'true' });
+    await start();
+    const skipped = () => healthOf(schedule()).lastGoodSkipped?.claims;
+    const annotations = { 'backup.skein.dev/skip': null };
+    await h.client.patch(PERSISTENTVOLUMECLAIMS, 'ns', 'cache', 'merge', { metadata: { annotations } });
+    fake.failing.add('volume');
+    await h.clock.advance(2 * HOUR + MINUTE);
+    assert.deepEqual([status().lastRun?.result, skipped()], ['Incomplete', ['ns/cache']]);
+    fake.failing.clear();
+    await h.clock.advance(2 * HOUR);
+    assert.deepEqual([status().lastRun?.result, skipped()], ['Succeeded', []]);
   });
 
   it('saves the volume of a pod whose command is malformed, with a warning', async () => {
