@@ -7,6 +7,8 @@
  */
 import { Duplex, type Readable, type Writable } from 'node:stream';
 import type { Cancel, Clock } from '../../../base/clock.js';
+import { deferred } from '../../../base/deferred.js';
+import { LINGER_MS, relayStreams, resetConnection } from '../../../platform/net/relay.js';
 
 /** An upload is over after this long without a byte, in milliseconds. */
 export const SILENCE_MS = 2_000;
@@ -24,7 +26,10 @@ export interface ClientStreams {
 export class ForwardedClient extends Duplex {
   private receivedBytes = 0;
   private isAnswered = false;
-  private stopWaiting: Cancel | undefined;
+  private isPodGone = false;
+  /** Set while the pod's end is held back. */
+  private held: { readonly release: () => void; readonly stopWaiting: Cancel } | undefined;
+  private readonly hasLeft = deferred();
 
   constructor(
     private readonly streams: ClientStreams,
@@ -32,11 +37,32 @@ export class ForwardedClient extends Duplex {
   ) {
     super();
     const { input } = streams;
-    input.on('end', () => this.push(null));
+    input.on('end', () => {
+      this.push(null);
+      this.held?.release();
+    });
     input.on('data', (data: Buffer) => {
       this.receivedBytes += data.length;
       if (!this.push(data)) input.pause();
     });
+  }
+
+  /** Resolves when both ends are closed. */
+  async relayTo(pod: Duplex): Promise<void> {
+    pod.once('close', () => {
+      this.isPodGone = true;
+      this.held?.release();
+    });
+    const relayed = relayStreams(this, pod);
+    await Promise.race([relayed, this.hasLeft.promise]);
+    const cancel = this.clock.timer(LINGER_MS, () => [this, pod].forEach(resetConnection));
+    await relayed;
+    cancel();
+  }
+
+  /** The client is gone. The pod has a limited time to read what is left. */
+  leave(): void {
+    this.hasLeft.resolve();
   }
 
   override _read(): void {
@@ -52,26 +78,31 @@ export class ForwardedClient extends Duplex {
 
   override _final(done: () => void): void {
     const { input, output, isHeldUp } = this.streams;
-    const end = () => {
-      this.stopWaiting?.();
-      input.off('end', end);
+    const release = () => {
+      this.stopHolding();
       output.end();
       done();
     };
-    if (input.readableEnded || (this.isAnswered && this.receivedBytes < REQUEST_BYTES)) return end();
-    input.once('end', end);
+    const wasRequest = this.isAnswered && this.receivedBytes < REQUEST_BYTES;
+    if (input.readableEnded || this.isPodGone || wasRequest) return release();
     let seenBytes = this.receivedBytes;
-    this.stopWaiting = this.clock.interval(SILENCE_MS, () => {
-      if (seenBytes === this.receivedBytes && !input.isPaused() && !isHeldUp()) end();
+    const stopWaiting = this.clock.interval(SILENCE_MS, () => {
+      if (seenBytes === this.receivedBytes && !input.isPaused() && !isHeldUp()) release();
       seenBytes = this.receivedBytes;
     });
+    this.held = { release, stopWaiting };
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
-    this.stopWaiting?.();
+    this.stopHolding();
     // Unread input would block all streams of the connection.
     this.streams.input.destroy();
     this.streams.output.end();
     done(error);
+  }
+
+  private stopHolding(): void {
+    this.held?.stopWaiting();
+    this.held = undefined;
   }
 }

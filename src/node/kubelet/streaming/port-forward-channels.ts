@@ -8,7 +8,6 @@ import { PassThrough, Writable, type Duplex } from 'node:stream';
 import { callbackify } from 'node:util';
 import type { Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
-import { relayStreams } from '../../../platform/net/relay.js';
 import { acceptChannels, channelProtocols, refuseUpgrade, type ChannelConnection } from './channel-connection.js';
 import { ForwardedClient } from './forwarded-client.js';
 
@@ -91,7 +90,7 @@ class ForwardedPort {
     void this.connection.send(2 * this.index, number);
     void this.connection.send(2 * this.index + 1, number);
     try {
-      await relayStreams(this.client, await connect(this.port));
+      await this.client.relayTo(await connect(this.port));
     } catch (error) {
       const text = `error forwarding port ${this.port} to pod: ${errorText(error)}`;
       await this.connection.send(2 * this.index + 1, Buffer.from(text));
@@ -103,6 +102,7 @@ class ForwardedPort {
   close(isBroken: boolean): void {
     if (isBroken) this.client.destroy();
     else this.input.end();
+    this.client.leave();
   }
 }
 

@@ -5,7 +5,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { Cancel, Clock } from '../../../base/clock.js';
-import { LINGER_MS, relayStreams } from '../../../platform/net/relay.js';
+import { LINGER_MS } from '../../../platform/net/relay.js';
 import { answerPings, webSockets } from '../../../platform/net/web-sockets.js';
 import { errorText } from '../../../base/log.js';
 import { servePortChannels, speaksPortChannels, type ConnectPort } from './port-forward-channels.js';
@@ -123,6 +123,7 @@ async function forward(
     error.end();
     // kubectl resets a stream whose end it has read. What it had sent until then still goes to the pod.
     if (!data.writableEnded) client.destroy();
+    client.leave();
   });
-  await relayStreams(client, target);
+  await client.relayTo(target);
 }

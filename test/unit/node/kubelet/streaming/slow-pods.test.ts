@@ -7,6 +7,7 @@ import { WebSocket } from 'ws';
 import { SILENCE_MS } from '../../../../../src/node/kubelet/streaming/forwarded-client.js';
 import { servePortForward } from '../../../../../src/node/kubelet/streaming/port-forward.js';
 import { serveRemoteCommand, type RemoteRun } from '../../../../../src/node/kubelet/streaming/remote-command.js';
+import { LINGER_MS } from '../../../../../src/platform/net/relay.js';
 import { ManualClock } from '../../../../simulator/manual-clock.js';
 import { eventually } from '../../../../support/eventually.js';
 import { SpdyClient } from './spdy-client.js';
@@ -95,6 +96,15 @@ describe('streaming with a pod that reads slowly', () => {
     await ended;
   });
 
+  it("passes the pod's end on at once when it turns out to read no more", async () => {
+    program.push(null);
+    const data = await forwarded();
+    for (let i = 0; i < PIECES; i++) data.write(PIECE);
+    await until('the pod is behind', () => program.readableEnded && program.writableNeedDrain);
+    program.destroy(new Error('write EPIPE'));
+    await once(data, 'end');
+  });
+
   it("passes the pod's end on at once after an answer, and still delivers what follows", async () => {
     const data = await forwarded();
     data.write('request');
@@ -117,6 +127,17 @@ describe('streaming with a pod that reads slowly', () => {
     program.wake();
     await once(program, 'close');
     assert.deepEqual([program.bytes, program.writableFinished], [3_000, true]);
+  });
+
+  it('gives up on a pod that never reads what a client has left', async () => {
+    const client = new WebSocket(`ws://${url}/forward?ports=80`, 'v4.channel.k8s.io');
+    await once(client, 'open');
+    client.send(Buffer.alloc(1_000));
+    client.close();
+    await until('the node waits for the pod', () => clock.pending === 1);
+    assert.equal(program.destroyed, false);
+    await clock.advance(LINGER_MS);
+    assert.equal(program.destroyed, true);
   });
 
   it('sends pongs while the pings of kubectl wait behind input', async () => {
