@@ -61,9 +61,8 @@ export function createApi(base: AgentBase, config: AgentConfig, parts: ApiParts)
     { clusterDomain: config.clusterDomain },
   );
   const { reads, client } = pipeline;
-  const [pool, unpooled] = [true, false].map((keepAlive) =>
-    nodeConnectionPool({ keepAlive, maxSockets: SOCKETS_PER_NODE }),
-  );
+  const pool = nodeConnectionPool({ keepAlive: true, maxSockets: SOCKETS_PER_NODE });
+  const unpooled = nodeConnectionPool({ keepAlive: false, maxSockets: SOCKETS_PER_NODE });
   const tlsFor = (name: string) =>
     isUpstreamKubelet(replica.get({ group: '', resource: 'nodes', namespace: '', name })?.metadata.labels)
       ? certificates.kubeletClientTls
