@@ -2,8 +2,12 @@
  * Works on the extents of a btrfs subvolume. It finds files in the subvolume's tree and opens them by handle, so no name
  * that a pod chose is ever followed or printed. The exit code is the error number of what failed.
  *
- *   extents quotas SUBVOLUME    prints the file system's UUID in hex and the subvolume's generation, and then a line
- *                               "ID REFERENCED EXCLUSIVE LIMIT" for the subvolume and for each one nested in it
+ *   extents quotas SUBVOLUME    prints the file system's UUID in hex, the subvolume's generation, and 1 if the kernel's
+ *                               counts are up to date or else 0. Then a line "ID REFERENCED EXCLUSIVE LIMIT" follows for
+ *                               the subvolume and for each one nested in it
+ *   extents count SUBVOLUME     prints "ID REFERENCED EXCLUSIVE" for the same subvolumes, from their trees and not from
+ *                               the kernel's counts. What only other subvolumes share with them counts as exclusive
+ *   extents all SUBVOLUME       the same for all subvolumes of the file system
  *   extents verify SUBVOLUME    reads all data from the disk at idle priority; damage gives EIO or EUCLEAN
  *   extents reclaim SUBVOLUME SCRATCH BYTES_PER_SECOND MAX_BYTES
  *                               moves what files still use of partly overwritten extents, and prints the bytes moved
@@ -29,6 +33,8 @@ typedef struct __attribute__((packed)) { u64 transid, objectid, offset; unsigned
 #define MIB (1ul << 20)
 #define BLOCK 4096ul
 #define MAX_SUBVOLUMES 4096
+#define ITEM_HEADER 25
+#define ROOT_NODE (16 * 1024)
 #define MAX_PIECES (1 << 18)
 #define SLOTS (2 * MAX_PIECES)
 /* A small piece costs a seek and a transaction, so it counts as this much towards the rate. */
@@ -73,7 +79,10 @@ static void search(u64 tree, Key from, Key to, void (*visit)(const Item *, const
     found.key.min_objectid = from.objectid, found.key.min_type = from.type, found.key.min_offset = from.offset;
     found.key.max_objectid = to.objectid, found.key.max_type = to.type, found.key.max_offset = to.offset;
     found.key.max_transid = -1, found.key.nr_items = -1, found.size = sizeof found.items;
-    must(call(SYS_ioctl, subvolume, BTRFS_IOC_TREE_SEARCH_V2, (long)&found));
+    long result = call(SYS_ioctl, subvolume, BTRFS_IOC_TREE_SEARCH_V2, (long)&found);
+    /* Another subvolume may have been deleted meanwhile. */
+    if (result == -ENOENT && tree >= BTRFS_FIRST_FREE_OBJECTID && tree != info.treeid) return;
+    must(result);
     if (found.key.nr_items == 0) return;
     for (char *at = found.items; found.key.nr_items--;) {
       const Item *item = (const Item *)at;
@@ -86,14 +95,21 @@ static void search(u64 tree, Key from, Key to, void (*visit)(const Item *, const
 
 /* ---- quotas ---- */
 
-static u64 ids[MAX_SUBVOLUMES], id_count, referenced, exclusive, limit;
+static u64 ids[MAX_SUBVOLUMES], id_count, referenced, exclusive, limit, status;
 
 static void note_quota(const Item *item, const void *body) {
   const struct btrfs_qgroup_info_item *use = body;
   const struct btrfs_qgroup_limit_item *limits = body;
   if (item->type == BTRFS_ROOT_REF_KEY && id_count < MAX_SUBVOLUMES) ids[id_count++] = item->offset;
+  if (item->type == BTRFS_QGROUP_STATUS_KEY) status = ((const struct btrfs_qgroup_status_item *)body)->flags;
   if (item->type == BTRFS_QGROUP_INFO_KEY) referenced = use->rfer, exclusive = use->excl;
   if (item->type == BTRFS_QGROUP_LIMIT_KEY && limits->flags & BTRFS_QGROUP_LIMIT_MAX_RFER) limit = limits->max_rfer;
+}
+
+static void list_nested(void) {
+  ids[id_count++] = info.treeid;
+  for (u64 at = 0; at < id_count; at++)
+    search(BTRFS_ROOT_TREE_OBJECTID, (Key){ids[at], BTRFS_ROOT_REF_KEY, 0}, (Key){ids[at], BTRFS_ROOT_REF_KEY, -1}, note_quota);
 }
 
 static void quotas(void) {
@@ -102,17 +118,76 @@ static void quotas(void) {
   for (int at = 0; at < 32; at++) data[at] = "0123456789abcdef"[system.fsid[at / 2] >> (at % 2 ? 0 : 4) & 15];
   data[32] = ' ';
   must(call(SYS_write, 1, (long)data, 33));
-  print(info.generation, '\n');
-  ids[id_count++] = info.treeid;
+  search(BTRFS_QUOTA_TREE_OBJECTID, (Key){0, BTRFS_QGROUP_STATUS_KEY, 0}, (Key){0, BTRFS_QGROUP_STATUS_KEY, 0}, note_quota);
+  print(info.generation, ' ');
+  print(!(status & (BTRFS_QGROUP_STATUS_FLAG_INCONSISTENT | BTRFS_QGROUP_STATUS_FLAG_RESCAN)), '\n');
+  list_nested();
   for (u64 at = 0; at < id_count; at++) {
     u64 id = ids[at];
     Key use = {0, BTRFS_QGROUP_INFO_KEY, id}, limits = {0, BTRFS_QGROUP_LIMIT_KEY, id};
     referenced = exclusive = limit = 0;
     search(BTRFS_QUOTA_TREE_OBJECTID, use, use, note_quota);
     search(BTRFS_QUOTA_TREE_OBJECTID, limits, limits, note_quota);
-    search(BTRFS_ROOT_TREE_OBJECTID, (Key){id, BTRFS_ROOT_REF_KEY, 0}, (Key){id, BTRFS_ROOT_REF_KEY, -1}, note_quota);
     print(id, ' '), print(referenced, ' '), print(exclusive, ' '), print(limit, '\n');
   }
+}
+
+/* ---- count ---- */
+
+/*
+ * Memory is bounded by sampling. Something smaller than `grain` is kept with the probability of its share of that, and
+ * then counts as `grain`. Its hash decides, so all subvolumes agree. Data is counted exactly until the table overflows.
+ */
+static u64 grain, sample_count, counting;
+/* `last` is the index in `ids` of the last subvolume that has it. A slot of another grain is free. */
+static struct Sample { u64 hash, grain; unsigned last, is_shared; } samples[SLOTS];
+static struct { u64 referenced, exclusive; } totals[MAX_SUBVOLUMES];
+
+static u64 mixed(u64 number) {
+  number = (number ^ number >> 32) * 0x9e3779b97f4a7c15;
+  number = (number ^ number >> 29) * 0xbf58476d1ce4e5b9;
+  return number ^ number >> 32;
+}
+
+static void add_sample(u64 hash, u64 size) {
+  if ((hash >> 20) % grain >= size || sample_count == MAX_PIECES) return;
+  u64 slot = hash % SLOTS;
+  while (samples[slot].grain == grain && samples[slot].hash != hash) slot = (slot + 1) % SLOTS;
+  struct Sample *sample = samples + slot;
+  u64 weight = size < grain ? grain : size;
+  if (sample->grain != grain) {
+    *sample = (struct Sample){hash, grain, counting, 0};
+    sample_count++;
+    totals[counting].exclusive += weight;
+  } else if (sample->last == counting) return;
+  else if (!sample->is_shared) {
+    totals[sample->last].exclusive -= weight;
+    sample->is_shared = 1;
+  }
+  sample->last = counting;
+  totals[counting].referenced += weight;
+}
+
+static void count_item(const Item *item, const void *body) {
+  const struct btrfs_file_extent_item *extent = body;
+  /* Items of one key are in the same leaf if that is of the same transaction. Leaves are about four fifths full. */
+  u64 hash = mixed(mixed(mixed(item->transid << 8 | item->type) + item->objectid) + item->offset);
+  add_sample(hash, (ITEM_HEADER + item->length) * 5 / 4);
+  if (item->type == BTRFS_EXTENT_DATA_KEY && extent->type != BTRFS_FILE_EXTENT_INLINE && extent->disk_bytenr != 0)
+    add_sample(mixed(extent->disk_bytenr), extent->disk_num_bytes);
+}
+
+static void count_trees(void) {
+  for (grain = BLOCK;; grain *= 4) {
+    sample_count = 0;
+    for (counting = 0; counting < id_count && sample_count < MAX_PIECES; counting++) {
+      totals[counting].referenced = totals[counting].exclusive = ROOT_NODE;
+      search(ids[counting], (Key){0, 0, 0}, (Key){BTRFS_LAST_FREE_OBJECTID, 0, 0}, count_item);
+    }
+    if (sample_count < MAX_PIECES) break;
+  }
+  for (u64 at = 0; at < id_count; at++)
+    print(ids[at], ' '), print(totals[at].referenced, ' '), print(totals[at].exclusive, '\n');
 }
 
 /* ---- the walk through all regular files ---- */
@@ -258,7 +333,11 @@ static void begin(long *stack) {
   subvolume = must(call(SYS_openat, AT_FDCWD, (long)arguments[2], O_RDONLY | O_DIRECTORY | O_NOFOLLOW));
   must(call(SYS_ioctl, subvolume, BTRFS_IOC_GET_SUBVOL_INFO, (long)&info));
   if (command == 'q') quotas();
-  else if (command == 'v') {
+  else if (command == 'c') list_nested(), count_trees();
+  else if (command == 'a') {
+    search(BTRFS_ROOT_TREE_OBJECTID, (Key){BTRFS_FS_TREE_OBJECTID, 0, 0}, (Key){BTRFS_LAST_FREE_OBJECTID, 0, 0}, note_quota);
+    count_trees();
+  } else if (command == 'v') {
     call(SYS_ioprio_set, IOPRIO_WHO_PROCESS, 0, IOPRIO_IDLE);
     on_extent = extend_range, on_file_end = read_range;
     walk();

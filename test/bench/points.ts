@@ -14,6 +14,7 @@ const PATIENCE_MS = 300_000;
 const SCALE = Number(process.env['SKEIN_BENCH_SCALE'] ?? 68);
 const POINTS = 12;
 const IDLE_MS = 30_000;
+const WARM_UP_S = 45;
 
 const statefulSet = {
   metadata: { name: 'db' },
@@ -105,23 +106,31 @@ class Database {
 
 async function transactions(db: Database, context: Context): Promise<Figure> {
   const { rounds, seconds } = context;
-  const [none, many] = [[] as number[], [] as number[]];
+  const none: number[] = [];
+  const many: number[] = [];
   const tps = async () => {
     await db.rest();
     return Number(/^tps = (\d+)/m.exec(await db.sh(`pgbench -n -c 4 -T ${Math.ceil(seconds / 5) * 5}`))?.[1]);
   };
-  for (let turn = 1; turn <= rounds; turn++) {
+  const without = async () => {
+    await db.set('scheduled=0');
     await db.skein('volume', 'points', '--drop', '--yes');
     none.push(await tps());
+  };
+  const withPoints = async () => {
     // A claim keeps ten points that were asked for, so the others are scheduled ones.
     await db.set('updates=9,scheduled=30,keep=5m');
-    for (let count = 0; count < POINTS; count = (await db.times()).length) {
+    while ((await db.times()).length < POINTS) {
       await db.sh('pgbench -n -c 4 -t 100');
       await db.skein('volume', 'points', '--take');
     }
     await db.set('updates=10,scheduled=30,keep=90d');
     many.push(await tps());
-    await db.set('scheduled=0');
+  };
+  // The rate falls while overwrites split the extents of a new database. So that comes first, and the order alternates.
+  await db.sh(`pgbench -n -c 4 -T ${WARM_UP_S}`);
+  for (let turn = 1; turn <= rounds; turn++) {
+    for (const side of turn % 2 === 1 ? [without, withPoints] : [withPoints, without]) await side();
     context.log(`round ${turn}: ${none.at(-1)} transactions a second without points, and ${many.at(-1)} with them`);
   }
   const peer = { name: 'no points', value: median(none), samples: none };
@@ -138,10 +147,15 @@ async function transactions(db: Database, context: Context): Promise<Figure> {
 }
 
 async function rewinds(db: Database, { rounds }: Context): Promise<Figure[]> {
-  const [sent, rewound, restarted] = [[] as number[], [] as number[], [] as number[]];
+  const sent: number[] = [];
+  const rewound: number[] = [];
+  const restarted: number[] = [];
+  await db.rest();
+  for (let turn = 1; turn <= rounds; turn++)
+    sent.push(round(await db.sentMiB(() => db.skein('volume', 'points', '--take')), 2));
   for (let turn = 1; turn <= rounds; turn++) {
     await db.rest();
-    sent.push(round(await db.sentMiB(() => db.skein('volume', 'points', '--take')), 2));
+    await db.skein('volume', 'points', '--take');
     await db.sh('pgbench -n -c 4 -t 500');
     restarted.push(await db.downMs(() => db.restart()));
     await db.sh('pgbench -n -c 4 -t 500');
@@ -171,15 +185,22 @@ async function rewinds(db: Database, { rounds }: Context): Promise<Figure[]> {
   ];
 }
 
-/** The pod stays, but the database is stopped by a signal, so that its own background work ends. */
+/**
+ * The pod stays, but the database is stopped by a signal, so that its own background work ends. This comes before the
+ * overwrites, after which the agent moves data for some minutes to reclaim room.
+ */
 async function idle(db: Database): Promise<Figure> {
+  const signal = (name: string) =>
+    db.sh(`for one in /proc/[0-9]*; do if grep -qx postgres $one/comm; then kill -${name} \${one#/proc/}; fi; done`);
   await db.rest();
-  await db.sh('for one in /proc/[0-9]*; do if grep -qx postgres $one/comm; then kill -STOP ${one#/proc/}; fi; done');
+  await signal('STOP');
   await db.set('scheduled=30,keep=5m');
   await settle(IDLE_MS);
   const before = await db.subvolumes();
   await settle(IDLE_MS);
   const changed = (await db.subvolumes()).filter((line) => !before.includes(line)).length;
+  await db.set('scheduled=0');
+  await signal('CONT');
   const goal = { text: 'none', atMost: 0, of: 'value' } as const;
   return {
     what: 'new points and changed subvolumes of an idle volume',
@@ -204,7 +225,7 @@ async function run(context: Context): Promise<Figure[]> {
   await api.call('POST', '/apis/apps/v1/namespaces/default/statefulsets', statefulSet);
   await db.downMs(() => Promise.resolve());
   await db.sh(`pgbench -iq -s ${SCALE}`);
-  return [...(await rewinds(db, context)), await transactions(db, context), await idle(db)];
+  return [await idle(db), ...(await rewinds(db, context)), await transactions(db, context)];
 }
 
 export const points: Bench = {

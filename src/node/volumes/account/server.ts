@@ -1,4 +1,4 @@
-/** The `pool` method, which reads the figures for `shares.ts` from btrfs's quota groups. It walks no files. */
+/** The `pool` method, which reads the figures for `shares.ts` from btrfs's quota groups, or else from its trees. */
 import { statfs } from 'node:fs/promises';
 import type { PoolUse } from '../../../api/storage/pool-use.js';
 import { waitAtMost } from '../../../base/at-most.js';
@@ -6,6 +6,7 @@ import type { Clock } from '../../../base/clock.js';
 import type { NodeHandlers } from '../../../client/node-calls/calls.js';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { isMountPoint } from '../../../platform/host/mounts.js';
+import type { Count } from '../pool/extents.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { sharesOf, type Subvolume } from './shares.js';
 
@@ -32,7 +33,9 @@ export async function poolUse({ clock, command, pool }: PoolUseDeps): Promise<Po
   const btrfs = (...args: string[]) => runOrThrow(command, 'btrfs', [...args, root], { disk: root });
   await waitAtMost(clock, COMMIT_MS, command.run('btrfs', ['filesystem', 'sync', root], { disk: root }));
   const isOwn = await isMountPoint(root);
-  const subvolumes = subvolumesIn(await btrfs('subvolume', 'list', '-q', '-u'), await btrfs('qgroup', 'show', '--raw'));
+  const { isCounted } = await pool.extents.quotas(root);
+  const counts = isCounted ? countsIn(await btrfs('qgroup', 'show', '--raw')) : await pool.extents.countAll(root);
+  const subvolumes = subvolumesIn(await btrfs('subvolume', 'list', '-q', '-u'), counts);
   const data = isOwn ? /^Data, \w+: total=\d+, used=(\d+)$/m.exec(await btrfs('filesystem', 'df', '--raw')) : null;
   const { blocks, bfree, bsize } = await statfs(root);
   const used = (blocks - bfree) * bsize;
@@ -48,14 +51,20 @@ function inNestedPool(subvolume: Subvolume): Subvolume[] {
   return at < 0 ? [] : [{ ...subvolume, path: subvolume.path.slice(at + NESTED_POOL.length) }];
 }
 
-function subvolumesIn(listing: string, quotas: string): Subvolume[] {
-  const rows = quotas.split('\n').map((line) => line.trim().split(/\s+/));
-  const groups = new Map(rows.map(([id, referenced, exclusive]) => [id, [Number(referenced), Number(exclusive)]]));
+const countsIn = (quotas: string): Count[] =>
+  [...quotas.matchAll(/^0\/(\d+) +(\d+) +(\d+)/gm)].map(([, id, referenced, exclusive]) => ({
+    id: Number(id),
+    referenced: Number(referenced),
+    exclusive: Number(exclusive),
+  }));
+
+function subvolumesIn(listing: string, counts: readonly Count[]): Subvolume[] {
+  const byId = new Map(counts.map((one) => [one.id, one]));
   return listing.split('\n').flatMap((line) => {
     const [, id, parent, uuid = '', path = ''] = SUBVOLUME.exec(line) ?? [];
-    const [referenced = NaN, exclusive = NaN] = groups.get(`0/${id}`) ?? [];
+    const { referenced = NaN, exclusive = NaN } = byId.get(Number(id)) ?? {};
     // A pod can give a subvolume a name that looks like further lines, so each counts once.
-    groups.delete(`0/${id}`);
+    byId.delete(Number(id));
     if (!Number.isSafeInteger(referenced) || !Number.isSafeInteger(exclusive)) return [];
     return [{ path, uuid, parentUuid: parent === '-' ? undefined : parent, referenced, exclusive }];
   });

@@ -15,6 +15,7 @@ import { errorText, type Logger } from '../../../base/log.js';
 import { safeSuffix, type Random } from '../../../base/random.js';
 import type { Lister } from '../../../client/informer.js';
 import type { Command } from '../../../platform/host/command.js';
+import type { Count } from '../pool/extents.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { isVolumeName } from '../pool/volume-pool.js';
 import { newestOf, type SnapshotNumber } from '../replicated/snapshot-number.js';
@@ -182,8 +183,19 @@ export class PoolPointDisk implements PointDisk {
     return this.deps.pool.room('btrfs');
   }
 
-  async ownBytesOf(source: Source): Promise<number> {
-    return (await this.deps.pool.extents.quotas(await this.pathOf(source))).own.exclusive;
+  /** The room that only each of them holds. */
+  async ownBytesOf(sources: readonly Source[]): Promise<(number | undefined)[]> {
+    const { extents, mount } = this.deps.pool;
+    const sizes: (number | undefined)[] = [];
+    const quotasOf = async (source: Source) => extents.quotas(await this.pathOf(source));
+    let all: Count[] | undefined;
+    for (const source of sources) {
+      // error-exempt: a point that has expired meanwhile has no size.
+      const quotas = await quotasOf(source).catch(() => undefined);
+      const counts = quotas && (quotas.isCounted ? [quotas.own] : (all ??= await extents.countAll(mount)));
+      sizes.push(counts?.find(({ id }) => id === quotas?.own.id)?.exclusive);
+    }
+    return sizes;
   }
 
   /** Only the data of which the rewind has taken its point keeps the name by which it is offered again. */

@@ -13,7 +13,7 @@ import type { PointKeeper } from './keeper.js';
 import type { LocalPoints } from './local-points.js';
 import type { PoolPointDisk } from './pool-point-disk.js';
 import { MAX_POINTS_OF_NODE, roomForPoints } from './retention.js';
-import type { Rewinder } from './rewinder.js';
+import type { Offer, Rewinder } from './rewinder.js';
 
 export interface PointServerDeps {
   readonly events: EventRecorder;
@@ -44,19 +44,18 @@ export function pointHandlers({
   const hasRoom = async () => roomForPoints(await disk.room()) >= 0 && (await disk.list()).length < MAX_POINTS_OF_NODE;
   return {
     async 'points.list'({ volumes: names, withSizes, copies = [] }) {
-      const [listed, refusals] = [[], []] as [
-        { volume: string; atMs: number; cause: string; version: string; bytes?: number }[],
-        { volume: string; why: string }[],
-      ];
+      const offers: (Offer & { volume: string })[] = [];
+      const refusals: { volume: string; why: string }[] = [];
       for (const volume of names) {
-        for (const { atMs, cause, version, source } of await rewinder.offers(volume, copies.includes(volume))) {
-          // error-exempt: a point that has expired meanwhile has no size.
-          const bytes = withSizes ? await disk.ownBytesOf(source).catch(() => undefined) : undefined;
-          listed.push({ volume, atMs, cause, version, ...(bytes !== undefined && { bytes }) });
-        }
+        for (const offer of await rewinder.offers(volume, copies.includes(volume))) offers.push({ ...offer, volume });
         const why = (await disk.refusalOf(volume)) ?? ((await hasRoom()) ? undefined : NO_ROOM);
         if (why !== undefined && !copies.includes(volume)) refusals.push({ volume, why });
       }
+      const sizes = withSizes ? await disk.ownBytesOf(offers.map(({ source }) => source)) : [];
+      const listed = offers.map(({ volume, atMs, cause, version }, at) => {
+        const bytes = sizes[at];
+        return { volume, atMs, cause, version, ...(bytes !== undefined && { bytes }) };
+      });
       return { points: listed, refusals, isShort: (await pool.hasBtrfs()) && isUnderPressure(await disk.room()) };
     },
     async 'points.take'({ volumes: names, atMs, cause, version }) {

@@ -1,6 +1,7 @@
 /** What the kernel counts for a mounted btrfs. The counters are in memory, so reading them waits for no disk. */
 import { readdirSync, readFileSync } from 'node:fs';
 import type { Command } from '../../../platform/host/command.js';
+import { readKernelFile } from '../../../platform/host/disk-progress.js';
 
 /** Undefined if no btrfs is mounted there. */
 export async function uuidAt(command: Command, mount: string): Promise<string | undefined> {
@@ -15,7 +16,8 @@ export async function uuidAt(command: Command, mount: string): Promise<string | 
 const RESERVED_BYTES = 2 ** 20;
 
 export class BtrfsCounters {
-  private readonly directory: string;
+  /** In sysfs. */
+  readonly directory: string;
 
   constructor(readonly uuid: string) {
     this.directory = `/sys/fs/btrfs/${uuid}`;
@@ -44,6 +46,17 @@ export class BtrfsCounters {
 
   metadataBytes(): number {
     return this.sum('metadata/disk_total');
+  }
+
+  /** The size of all trees. */
+  treeBytes(): number {
+    return this.sum('metadata/bytes_used');
+  }
+
+  /** The time that all commits have taken. Undefined before Linux 6.0. */
+  commitMs(): number | undefined {
+    const found = /^total_commit_ms (\d+)$/m.exec(readKernelFile(`${this.directory}/commit_stats`) ?? '');
+    return found ? Number(found[1]) : undefined;
   }
 
   private sum(...names: readonly string[]): number {

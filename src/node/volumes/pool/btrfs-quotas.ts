@@ -2,17 +2,14 @@
  * Quotas of the btrfs that holds the volumes. They belong to the whole file system, and limits are not enforced while
  * the kernel has marked them inconsistent: see btrfs-quota(8) and btrfs-qgroup(8).
  */
-import { readFile, stat, writeFile } from 'node:fs/promises';
+import { stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { fallBackOn, unlessMissing } from '../../../base/expected-errors.js';
+import { unlessMissing } from '../../../base/expected-errors.js';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
-import { uuidAt } from './btrfs-counters.js';
 
 const onDiskOf = (path: string) => ({ timeoutMs: 60_000, disk: path });
 /** Beside the volumes' directory: quotas were off before skein. */
 const ENABLED_BY_US = 'quotas-enabled-by-skein';
-/** The deepest level of a btrfs tree. */
-const MAX_TREE_LEVEL = '7';
 /** The id of the subvolume that no listing shows. */
 const TOP_LEVEL = '5';
 /** A backlog is cleared in steps, because replication waits meanwhile. */
@@ -20,10 +17,6 @@ const MAX_CLEARED = 200;
 
 /** Whether `btrfs qgroup show` has warned that limits are not enforced. */
 export const needsRescan = (stderr: string): boolean => /qgroup data inconsistent/i.test(stderr);
-
-/** Whether the counts of the btrfs with this directory in sysfs are up to date. Kernels before 6.1 do not tell. */
-export const areQuotasConsistent = async (sysfs: string): Promise<boolean> =>
-  (await readFile(`${sysfs}/qgroups/inconsistent`, 'latin1').catch(unlessMissing))?.trim() !== '1';
 
 /** Returns whether they were off. */
 export async function enableQuotas(command: Command, volumes: string): Promise<boolean> {
@@ -51,18 +44,4 @@ export async function clearStaleGroups(command: Command, path: string): Promise<
 export async function restoreQuotas(command: Command, volumes: string): Promise<void> {
   if (!(await stat(join(dirname(volumes), ENABLED_BY_US)).catch(unlessMissing))) return;
   await runOrThrow(command, 'btrfs', ['quota', 'disable', dirname(volumes)], onDiskOf(volumes));
-}
-
-/**
- * Newer kernels give up counting when a snapshot with a deep tree is deleted, which replication does every few seconds.
- * This asks them to count on, as older ones do. The setting lasts until the file system is unmounted; without it, a
- * rescan repairs the counts.
- */
-export async function keepQuotasConsistent(command: Command, mount: string): Promise<void> {
-  const uuid = await uuidAt(command, mount);
-  if (uuid === undefined) return;
-  const setting = `/sys/fs/btrfs/${uuid}/qgroups/drop_subtree_threshold`;
-  await writeFile(setting, MAX_TREE_LEVEL, { flag: 'r+' }).catch(
-    fallBackOn(['ENOENT', 'EROFS', 'EACCES', 'EPERM', 'EINVAL'], undefined),
-  );
 }

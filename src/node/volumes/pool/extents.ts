@@ -9,11 +9,15 @@ import { nativeProgram } from '../../../platform/host/native.js';
 import { putProgram } from '../../../platform/host/put-program.js';
 import { PoolError } from './volume-pool.js';
 
-/** A subvolume's quota group, as of the last commit. */
-export interface QuotaGroup {
+/** The room of a subvolume. */
+export interface Count {
   readonly id: number;
   readonly referenced: number;
   readonly exclusive: number;
+}
+
+/** A subvolume's quota group, as of the last commit. */
+export interface QuotaGroup extends Count {
   /** 0 if there is none. */
   readonly limit: number;
 }
@@ -23,6 +27,8 @@ export interface Quotas {
   readonly sysfs: string;
   /** The last transaction that changed the subvolume. */
   readonly generation: number;
+  /** If not, the figures of the groups mean nothing, and the kernel stops no growth (ADR 86). */
+  readonly isCounted: boolean;
   readonly own: QuotaGroup;
   /** The subvolumes that pods have created in it. */
   readonly nested: readonly QuotaGroup[];
@@ -31,9 +37,15 @@ export interface Quotas {
 export const RECLAIM_BYTES_PER_SECOND = 8 * 2 ** 20;
 const HOUR_MS = 3_600_000;
 const EUCLEAN = 117;
+const COUNT_MS = 30 * 60_000;
+
+export const groupsOf = ({ own, nested }: Quotas): QuotaGroup[] => [own, ...nested];
+export const totalOf = (counts: readonly Count[], field: 'referenced' | 'exclusive' = 'referenced'): number =>
+  counts.reduce((sum, one) => sum + one[field], 0);
 
 export class Extents {
   private installed: Promise<void> | undefined;
+  private census: Promise<Count[]> | undefined;
 
   /** @param program where the executable is put. */
   constructor(
@@ -46,14 +58,39 @@ export class Extents {
       await this.run(['quotas', subvolume], { timeoutMs: 60_000, disk: subvolume }),
       `measure ${subvolume}`,
     );
-    const [[hex = '', generation] = [], ...rows] = lines.split('\n').map((line) => line.split(' '));
+    const [[hex = '', generation, counted] = [], ...rows] = lines.split('\n').map((line) => line.split(' '));
     const [own, ...nested] = rows.map((row) => {
       const [id = 0, referenced = 0, exclusive = 0, limit = 0] = row.map(Number);
       return { id, referenced, exclusive, limit: Number.isSafeInteger(limit) ? limit : 0 };
     });
     if (!own) throw new PoolError('ERR_POOL', `${subvolume} has no quota group`);
     const uuid = hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
-    return { sysfs: `/sys/fs/btrfs/${uuid}`, generation: Number(generation), own, nested };
+    return { sysfs: `/sys/fs/btrfs/${uuid}`, generation: Number(generation), isCounted: counted === '1', own, nested };
+  }
+
+  /**
+   * A subvolume and those nested in it, with the right referenced bytes. While the kernel does not count, this reads
+   * their trees, which takes about as long as `du`.
+   */
+  async sizes(subvolume: string, quotas?: Quotas, signal?: AbortSignal): Promise<Count[]> {
+    const found = quotas ?? (await this.quotas(subvolume));
+    return found.isCounted ? groupsOf(found) : this.count('count', subvolume, signal);
+  }
+
+  /** Like {@link sizes}, but the exclusive bytes are right too. That may take {@link countAll}. */
+  async weights(subvolume: string): Promise<Count[]> {
+    const quotas = await this.quotas(subvolume);
+    if (quotas.isCounted) return groupsOf(quotas);
+    const ids = groupsOf(quotas).map(({ id }) => id);
+    const among = (all: Count[]) => ids.flatMap((id) => all.find((one) => one.id === id) ?? []);
+    const found = among(await this.countAll(subvolume));
+    // The subvolume may be newer than a count that was under way.
+    return found.length === ids.length ? found : among(await this.countAll(subvolume));
+  }
+
+  /** Reads the trees of all subvolumes in the file system of `subvolume`. Callers share a count that is under way. */
+  countAll(subvolume: string): Promise<Count[]> {
+    return (this.census ??= this.count('all', subvolume).finally(() => (this.census = undefined)));
   }
 
   /** Reads all data of a subvolume from the disk. */
@@ -78,6 +115,20 @@ export class Extents {
       await this.run(['exchange', subvolume, other], { timeoutMs: 60_000, disk: other }),
       `replace ${subvolume}`,
     );
+  }
+
+  private async count(what: 'count' | 'all', subvolume: string, signal?: AbortSignal): Promise<Count[]> {
+    const result = await this.run([what, subvolume], {
+      timeoutMs: COUNT_MS,
+      disk: subvolume,
+      ...(signal && { signal }),
+    });
+    return outputOf(result, `measure ${subvolume}`)
+      .split('\n')
+      .map((line) => {
+        const [id = 0, referenced = 0, exclusive = 0] = line.split(' ').map(Number);
+        return { id, referenced, exclusive };
+      });
   }
 
   private async run(args: readonly string[], options: CommandOptions): Promise<CommandResult> {

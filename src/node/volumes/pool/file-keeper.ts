@@ -1,7 +1,7 @@
 /**
  * Watches a pool file: grows it ahead of its writers, converts it if it is sparse, gives unused room back,
- * and moves it to `volumeDevice`. It also adjusts the limit of unwritten data. At rest, a tick reads four counters
- * in the kernel's memory.
+ * and moves it to `volumeDevice`. It also adjusts the limit of unwritten data and the accounting of quotas. At rest, a
+ * tick reads five counters in the kernel's memory.
  */
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
@@ -14,7 +14,10 @@ export interface FileKeeperDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly events: Pick<EventRecorder, 'event'>;
-  readonly pool: Pick<MachinePool, 'poolFile' | 'dirtyLimit' | 'isFileReadOnly' | 'isMisplaced' | 'moveToDevice'>;
+  readonly pool: Pick<
+    MachinePool,
+    'poolFile' | 'dirtyLimit' | 'accounting' | 'isFileReadOnly' | 'isMisplaced' | 'moveToDevice'
+  >;
 }
 
 /** The time between ticks: while the pool changes, while a writer could fill it within a second, and otherwise. */
@@ -52,6 +55,7 @@ export class FileKeeper implements Service {
   start(): Promise<void> {
     this.cancel = this.deps.clock.interval(REST_MS, () => {
       this.deps.pool.dirtyLimit?.adjust();
+      void this.deps.pool.accounting?.adjust(this.deps.clock.monotonicMs());
       this.run();
     });
     return Promise.resolve();
@@ -63,6 +67,7 @@ export class FileKeeper implements Service {
     this.cancelTimer?.();
     await this.ticking;
     await this.tending;
+    await this.deps.pool.accounting?.stop();
   }
 
   private run(): void {

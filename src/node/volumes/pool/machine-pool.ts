@@ -22,12 +22,12 @@ import { exportedVolumes } from '../replicated/volume-users.js';
 import { poolWriters } from '../../../platform/host/writers.js';
 import { eraseDirectory, eraseSubvolume, GOING } from '../trash/erase.js';
 import type { Area, Room, Space } from '../trash/trash-disk.js';
+import { Accounting } from './accounting.js';
 import { BtrfsCounters, uuidAt } from './btrfs-counters.js';
 import { BtrfsPool } from './btrfs-pool.js';
-import { keepQuotasConsistent } from './btrfs-quotas.js';
 import { DirectoryPool } from './directory-pool.js';
 import { DirtyLimit } from './dirty-limit.js';
-import { Extents } from './extents.js';
+import { Extents, totalOf } from './extents.js';
 import { spaceAt } from './file-blocks.js';
 import { PoolDevice } from './pool-device.js';
 import { loopsOf, mountDevice, mountFile } from './pool-disk.js';
@@ -70,6 +70,8 @@ export class MachinePool implements VolumePool, PoolSpace {
   poolFile: PoolFile | undefined;
   /** Defined while the pool is open, and is a file system of its own. */
   dirtyLimit: DirtyLimit | undefined;
+  /** Defined while the pool is open, and is a mount of its own. */
+  accounting: Accounting | undefined;
   private readonly file: string;
   private readonly device: PoolDevice | undefined;
   private readonly move: PoolMove | undefined;
@@ -165,7 +167,7 @@ export class MachinePool implements VolumePool, PoolSpace {
   }
 
   async checkQuotas(): Promise<void> {
-    await this.limited?.checkQuotas();
+    if (!this.accounting?.isPaused) await this.limited?.checkQuotas();
   }
 
   /** Completes the erasures that a crash or an error interrupted. */
@@ -252,6 +254,11 @@ export class MachinePool implements VolumePool, PoolSpace {
     });
   }
 
+  async uncountedBytes(subvolume: string, signal?: AbortSignal): Promise<number | undefined> {
+    const quotas = await this.extents.quotas(subvolume);
+    return quotas.isCounted ? undefined : totalOf(await this.extents.sizes(subvolume, quotas, signal));
+  }
+
   /** Whether {@link moveToDevice} has work to do. */
   get isMisplaced(): boolean {
     return this.move !== undefined && this.counters !== undefined;
@@ -317,19 +324,20 @@ export class MachinePool implements VolumePool, PoolSpace {
       return this.directories;
     }
     await mkdir(this.mount, { recursive: true, mode: 0o711 });
-    this.poolFile = this.counters = this.dirtyLimit = undefined;
+    this.poolFile = this.counters = this.dirtyLimit = this.accounting = undefined;
     if (!(await isMountPoint(this.mount))) await this.mountPool();
     await this.rememberDevice();
     const pool = new BtrfsPool(this.deps.command, this.subvolumes, this.deps.log, this.extents, this);
     await pool.prepare();
     // This is skipped on a file system that others use too.
-    if (await isMountPoint(this.mount)) await keepQuotasConsistent(this.deps.command, this.mount);
     const uuid = (await isMountPoint(this.mount)) ? await uuidAt(this.deps.command, this.mount) : undefined;
     if (uuid !== undefined) {
       const counters = new BtrfsCounters(uuid);
       if (await exists(this.file)) await this.openFile(pool, counters);
       // A subvolume of the machine's own btrfs may be mounted here too.
-      if (this.counters || this.options.device !== undefined) this.dirtyLimit = new DirtyLimit(this.deps.log, counters);
+      const isOwn = this.counters !== undefined || this.options.device !== undefined;
+      if (isOwn) this.dirtyLimit = new DirtyLimit(this.deps.log, counters);
+      this.accounting = await Accounting.open(this.disk, counters, isOwn);
     }
     this.limited = pool;
     return pool;

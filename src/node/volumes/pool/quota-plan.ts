@@ -42,6 +42,20 @@ export function limitOf(footprint: Footprint, ceilingBytes: number): number {
 }
 
 /**
+ * How far the kernel's count may rise; negative if files must be deleted first. A kernel that does not count forgets
+ * each write when it commits, so any room at all would let the files grow without end.
+ */
+export function roomOf(footprint: Footprint, ceilingBytes: number, isCounted: boolean): number {
+  const { sizeBytes, usedBytes, referencedBytes } = footprint;
+  const room = limitOf(footprint, ceilingBytes) - referencedBytes;
+  return isCounted || usedBytes <= sizeBytes ? room : Math.min(room, sizeBytes - usedBytes);
+}
+
+/** The kernel's count differs from the true one while it does not count. The room must stay once it has caught up. */
+export const groupLimitOf = (room: number, kernelBytes: number, trueBytes: number): number =>
+  Math.max(1, room + (room > 0 ? Math.max(kernelBytes, trueBytes) : kernelBytes));
+
+/**
  * The free room that the pool keeps for a volume's overhead to grow, up to a second copy of its files. A volume whose
  * files are never overwritten has little overhead, and needs as little.
  */

@@ -13,6 +13,8 @@ export interface PoolSpace {
   space(): Promise<Space>;
   /** Grows it ahead of its volumes' writes and by `bytes` more, as far as it can. Never rejects. */
   makeRoom(bytes?: number): Promise<void>;
+  /** The room of a subvolume, shared or not. Undefined while the kernel counts it, and so enforces its limit. */
+  uncountedBytes?(subvolume: string, signal?: AbortSignal): Promise<number | undefined>;
 }
 
 export interface VolumeUse {

@@ -3,11 +3,13 @@ import { readFileSync } from 'node:fs';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { fallBackOn } from '../../../base/expected-errors.js';
 import { CommandError, type Command } from '../../../platform/host/command.js';
-import type { Extents, QuotaGroup, Quotas } from './extents.js';
-import { ceilingOf, firstLimitOf, limitOf, toleranceOf, type Footprint } from './quota-plan.js';
+import { groupsOf, totalOf, type Count, type Extents, type QuotaGroup, type Quotas } from './extents.js';
+import { ceilingOf, firstLimitOf, groupLimitOf, roomOf, toleranceOf, type Footprint } from './quota-plan.js';
 
 export interface Measurement extends Footprint {
   readonly quotas: Quotas;
+  /** The same as the quotas while those are counted. */
+  readonly sizes: readonly Count[];
   /** The referenced bytes with the writes that are not committed yet. Undefined before Linux 5.9. */
   readonly chargedBytes: number | undefined;
 }
@@ -22,10 +24,8 @@ const MIN_SIZE_BYTES = 2 ** 20;
 const COUNT_TIMEOUT_MS = 30 * 60_000;
 /** Bounds the work for a volume with many nested subvolumes. The others follow at the next adjustment. */
 const MAX_GROUPS = 64;
-
-const groupsOf = ({ own, nested }: Quotas) => [own, ...nested];
-const sumOf = (numbers: readonly number[]) => numbers.reduce((sum, one) => sum + one, 0);
-const referencedBy = (groups: readonly QuotaGroup[]) => sumOf(groups.map(({ referenced }) => referenced));
+/** Without the kernel's counts, files are counted once the writes under way exceed this share of what is left. */
+const UNCOUNTED_SHARE = 1 / 8;
 
 export class VolumeQuota {
   last: Measurement | undefined;
@@ -55,10 +55,11 @@ export class VolumeQuota {
     this.setSize(Math.max(bytes, this.sizeBytes ?? 0));
     return this.turns.take('', async () => {
       const found = await this.measure(path, signal);
-      const { quotas, sizeBytes, usedBytes, referencedBytes } = found;
+      const { quotas, sizes, sizeBytes, usedBytes } = found;
       this.inheritedBytes ??= quotas.own.limit;
-      const room = limitOf(found, Math.max(ceilingOf(sizeBytes), this.inheritedBytes)) - referencedBytes;
-      const wantedBy = ({ referenced }: QuotaGroup) => Math.max(1, referenced + room);
+      const room = roomOf(found, Math.max(ceilingOf(sizeBytes), this.inheritedBytes), quotas.isCounted);
+      const wantedBy = ({ id, referenced }: QuotaGroup) =>
+        groupLimitOf(room, referenced, sizes.find((one) => one.id === id)?.referenced ?? 0);
       const tolerance = usedBytes > sizeBytes ? 0 : toleranceOf(sizeBytes);
       const wrong = groupsOf(quotas).filter((one) => !one.limit || Math.abs(wantedBy(one) - one.limit) > tolerance);
       for (const group of wrong.slice(0, MAX_GROUPS)) await this.deps.setLimit(group.id, wantedBy(group));
@@ -75,15 +76,22 @@ export class VolumeQuota {
     const isSame =
       last?.quotas.own.id === quotas.own.id &&
       last.quotas.generation === quotas.generation &&
+      last.quotas.isCounted === quotas.isCounted &&
       last.chargedBytes === chargedBytes;
     const fileBytes = isSame ? last.fileBytes : await this.count(path, quotas, signal);
+    // Writes move from memory into the trees, so this order misses none.
+    const pendingBytes = quotas.isCounted ? undefined : chargedTo(quotas, PENDING);
+    const sizes = isSame && !quotas.isCounted ? last.sizes : await this.deps.extents.sizes(path, quotas, signal);
+    const referencedBytes = totalOf(sizes);
+    const mostBytes = quotas.isCounted ? (chargedBytes ?? Infinity) : referencedBytes + (pendingBytes ?? Infinity);
     return {
       quotas,
+      sizes,
       chargedBytes,
       fileBytes,
-      usedBytes: Math.min(fileBytes, chargedBytes ?? Infinity),
+      usedBytes: Math.min(fileBytes, mostBytes),
       sizeBytes: this.sizeBytes ?? quotas.own.limit,
-      referencedBytes: referencedBy(groupsOf(quotas)),
+      referencedBytes,
     };
   }
 
@@ -92,6 +100,11 @@ export class VolumeQuota {
     if (!this.last) return true;
     const { quotas, chargedBytes, sizeBytes, usedBytes } = this.last;
     if (chargedBytes === undefined) return undefined;
+    if (!quotas.isCounted) {
+      // No counter shows that files were deleted.
+      if (usedBytes > sizeBytes) return undefined;
+      return (chargedTo(quotas, PENDING) ?? Infinity) > (sizeBytes - usedBytes) * UNCOUNTED_SHARE;
+    }
     const drift = Math.abs((chargedTo(quotas) ?? Infinity) - chargedBytes);
     return drift > Math.min(toleranceOf(sizeBytes), Math.abs(sizeBytes - usedBytes));
   }
@@ -129,12 +142,14 @@ function counterAt(path: string): number {
   }
 }
 
-function chargedTo(quotas: Quotas): number | undefined {
+const PENDING = ['rsv_data'];
+/** A commit moves bytes from the first to the second, so this order misses none. */
+const CHARGED = ['rsv_data', 'referenced'];
+
+function chargedTo(quotas: Quotas, counters = CHARGED): number | undefined {
   const groups = groupsOf(quotas);
-  let bytes = referencedBy(groups.slice(MAX_GROUPS));
-  for (const { id } of groups.slice(0, MAX_GROUPS)) {
-    // A commit moves bytes from the first to the second, so this order misses none.
-    for (const counter of ['rsv_data', 'referenced']) bytes += counterAt(`${quotas.sysfs}/qgroups/0_${id}/${counter}`);
-  }
+  let bytes = counters === CHARGED ? totalOf(groups.slice(MAX_GROUPS)) : 0;
+  for (const { id } of groups.slice(0, MAX_GROUPS))
+    for (const counter of counters) bytes += counterAt(`${quotas.sysfs}/qgroups/0_${id}/${counter}`);
   return Number.isNaN(bytes) ? undefined : bytes;
 }

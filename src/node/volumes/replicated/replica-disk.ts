@@ -10,7 +10,7 @@ import type { Command } from '../../../platform/host/command.js';
 import { diskProgress } from '../../../platform/host/disk-progress.js';
 import { refusesWrites } from '../../../platform/host/mounts.js';
 import { loadingNameOf } from '../archives/volume-archives.js';
-import { areQuotasConsistent } from '../pool/btrfs-quotas.js';
+import { totalOf } from '../pool/extents.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { checkVolumeName } from '../pool/volume-pool.js';
 import type { Disposal, Trash } from '../trash/trash.js';
@@ -105,15 +105,21 @@ export class PoolReplicaDisk implements ReplicaDisk {
     const path = numbers.length > 0 ? await pool.find(volume) : undefined;
     if (path === undefined) return [];
     const live = await pool.extents.quotas(path);
-    const sharedBytes = live.own.referenced - live.own.exclusive;
-    const isCounted = await areQuotasConsistent(live.sysfs);
     const pins: Pin[] = [];
+    let liveBytes: number | undefined;
     for (const number of numbers) {
-      const { own, generation } = await pool.extents.quotas(await (await this.snapshots()).pathOf(volume, number));
-      // What two snapshots have in common is exclusive to neither.
-      const counted = Math.max(own.exclusive, own.referenced - sharedBytes);
-      const assumed = live.generation > generation ? own.referenced * ASSUMED_SHARE : 0;
-      pins.push({ number, bytes: isCounted ? counted : Math.max(counted, assumed) });
+      const snapshot = await (await this.snapshots()).pathOf(volume, number);
+      const quotas = await pool.extents.quotas(snapshot);
+      let bytes = 0;
+      if (live.isCounted && quotas.isCounted) {
+        // What two snapshots have in common is exclusive to neither.
+        bytes = Math.max(quotas.own.exclusive, quotas.own.referenced - (live.own.referenced - live.own.exclusive));
+      } else if (live.generation > quotas.generation) {
+        const referenced = totalOf(await pool.extents.sizes(snapshot, quotas));
+        liveBytes ??= totalOf(await pool.extents.sizes(path, live));
+        bytes = Math.max(referenced - liveBytes, referenced * ASSUMED_SHARE);
+      }
+      pins.push({ number, bytes });
     }
     return pins;
   }

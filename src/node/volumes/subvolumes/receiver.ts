@@ -11,7 +11,7 @@
  * by this UUID.
  *
  * Guarantees: a part of the pool stays free. An untrusted stream writes only inside the one new subvolume, which has a
- * quota before its first file.
+ * quota before its first file. While the kernel does not count, the subvolume is measured every second and at the end.
  */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -42,6 +42,8 @@ const SMALL_BYTES = 4 * MIB;
 const GROW_BYTES = 32 * MIB;
 const LINKED_STALL_MS = 600_000;
 const CREATION_POLL_MS = 10;
+const MEASURE_MS = 1_000;
+const TOO_LARGE = 'the copy is refused: it is larger than its claim';
 
 /** The code of the error when btrfs cannot apply a stream. */
 export const UNUSABLE_STREAM = 'ERR_STREAM_UNUSABLE';
@@ -106,11 +108,35 @@ export class Receiver {
       cancel = clock.timer(stallMs, () => stuck.abort(new Error('btrfs receive does not end')));
     });
     const script = ['sh', '-c', nativeScript('shell/confined-receive.sh'), 'sh', dirname(path), mountPoint];
+    const stopMeasuring = this.watchSize(path, sender, stuck);
     try {
       await runReceive(content, [pace, meter, checked], ['unshare', '--mount', ...script], [signal, stuck.signal]);
     } finally {
       cancel?.();
+      await stopMeasuring();
     }
+    await this.checkSize(path, sender);
+  }
+
+  /** Returns the function that ends the watch. */
+  private watchSize(path: string, sender: Untrusted, failed: AbortController): () => Promise<void> {
+    let measuring = Promise.resolve();
+    const measure = async () => {
+      if (existsSync(path)) await this.checkSize(path, sender);
+      cancel = sender.clock.timer(MEASURE_MS, start);
+    };
+    const start = () => void (measuring = measure().catch((error: unknown) => failed.abort(error)));
+    let cancel = sender.clock.timer(MEASURE_MS, start);
+    return async () => {
+      cancel();
+      await measuring;
+      cancel();
+    };
+  }
+
+  private async checkSize(path: string, { bytes, signal }: Untrusted): Promise<void> {
+    const found = (await this.room.uncountedBytes?.(path, signal)) ?? 0;
+    if (found > quotaOfCopy(bytes)) throw new Error(TOO_LARGE);
   }
 
   /** Passes bytes on, and fails before they take the last room from the volumes of this machine. */
@@ -123,7 +149,7 @@ export class Receiver {
     const pass = async (chunk: Buffer, _encoding: BufferEncoding) => {
       own += chunk.length;
       this.bytesReceived += chunk.length;
-      if (own > most) throw new Error('the copy is refused: it is larger than its claim');
+      if (own > most) throw new Error(TOO_LARGE);
       if (own > small && this.bytesReceived > limit)
         throw new PoolError('ERR_POOL_FULL', 'not enough free space for a copy on this machine');
       if (this.bytesReceived >= this.growAtBytes) {

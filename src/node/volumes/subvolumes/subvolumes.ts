@@ -35,7 +35,7 @@ export class Subvolumes {
   constructor(
     private readonly command: Command,
     private readonly root: string,
-    room: PoolSpace = fixedSpace(root),
+    private readonly room: PoolSpace = fixedSpace(root),
   ) {
     this.receiver = new Receiver((...args) => this.btrfs(...args), root, room);
     this.options = { timeoutMs: 60_000, disk: root };
@@ -135,11 +135,11 @@ export class Subvolumes {
     return pipeline(this.send(path, parent, signal, onExit), bounded, () => undefined);
   }
 
-  /** The room that a snapshot takes, shared or not. Undefined while btrfs warns that its counts are wrong. */
+  /** The room that a snapshot takes, shared or not. Undefined if that is unknown. */
   async bytesOf(path: string): Promise<number | undefined> {
     const { stdout, stderr } = await this.command.run('btrfs', ['qgroup', 'show', '-f', '--raw', path], this.options);
     const referenced = /^0\/\d+ +(\d+)/m.exec(stdout)?.[1];
-    return referenced === undefined || stderr !== '' ? undefined : Number(referenced);
+    return referenced === undefined || stderr !== '' ? this.room.uncountedBytes?.(path) : Number(referenced);
   }
 
   /** Resolves when the snapshot is complete and on disk. The caller deletes what a failure leaves. */

@@ -13,6 +13,7 @@ import { renameForGood, syncDirectory } from '../../../base/directories.js';
 import { errorText } from '../../../base/log.js';
 import { ifMissing } from '../../../base/expected-errors.js';
 import { isTrashId, parseTrashRecord, type TrashRecord } from '../../../api/storage/trash.js';
+import { totalOf } from '../pool/extents.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { checkVolumeName, isVolumeName, PoolError } from '../pool/volume-pool.js';
 import { eraseDirectory, eraseSubvolume, GOING } from './erase.js';
@@ -150,9 +151,9 @@ export class PoolTrashDisk implements TrashDisk {
     if (area === 'btrfs') {
       // Quotas count only what is committed.
       await this.btrfs('filesystem', 'sync', path);
-      const { own, nested } = await this.pool.extents.quotas(path);
-      const sumOf = (field: 'referenced' | 'exclusive') => nested.reduce((sum, one) => sum + one[field], own[field]);
-      return { ownBytes: sumOf('exclusive'), sharedBytes: sumOf('referenced') - sumOf('exclusive') };
+      const counts = await this.pool.extents.weights(path);
+      const ownBytes = totalOf(counts, 'exclusive');
+      return { ownBytes, sharedBytes: totalOf(counts) - ownBytes };
     }
     const text = await runOrThrow(this.command, 'du', ['-sx', '--block-size=1', path], waitingFor(path));
     return { ownBytes: Number.parseInt(text, 10), sharedBytes: 0 };
