@@ -28,8 +28,11 @@ import type { PeerForwarder } from './peer-forwarding.js';
 import { answerProblems } from './problems-endpoint.js';
 import { MAX_ARCHIVE_BYTES, type Upgrades } from './upgrades.js';
 
-const [KIB, GIB] = [2 ** 10, 2 ** 30];
-const [SECOND, MINUTE, HOUR] = [1000, 60_000, 3_600_000];
+const KIB = 2 ** 10;
+const GIB = 2 ** 30;
+const SECOND = 1000;
+const MINUTE = 60_000;
+const HOUR = 3_600_000;
 const MAX_TTL_SECONDS = 365 * 24 * 3600;
 
 /** Where the new machine reaches the cluster, or where this peer is to dial the new machine. */

@@ -82,7 +82,8 @@ export function planNamespace(
   const warnings: string[] = [];
   const objects = planObjects(stored, names, (claim) => {
     const { name = '', deletionTimestamp } = claim.metadata;
-    const [data, volume] = [dataOf(claim), saved.get(name)];
+    const data = dataOf(claim);
+    const volume = saved.get(name);
     if (data === 'transient' || (data === 'unbound' && deletionTimestamp)) return undefined;
     if (data === 'foreign' || data === 'restoring' || data === 'lost' || (data === 'saved' && !volume)) {
       warnings.push(`claim ${name} was not restored: the backup does not have its data`);

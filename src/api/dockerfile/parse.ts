@@ -47,7 +47,8 @@ function directivesIn(lines: readonly string[]): Map<string, string> {
 /** The words of a text with their quotes, each with the index at which it starts. */
 export function wordsOf(text: string, escape: string): { readonly word: string; readonly at: number }[] {
   const words: { word: string; at: number }[] = [];
-  let [at, quote] = [-1, ''];
+  let at = -1;
+  let quote = '';
   for (let index = 0; index <= text.length; index++) {
     const character = text[index];
     if (character === undefined || (!quote && /\s/.test(character))) {

@@ -47,7 +47,8 @@ function checkSize({ instructions }: Dockerfile): void {
 export function sourcesOf({ flags, isDeferred }: Instruction): string[] {
   if (isDeferred) return [];
   return flags.flatMap((flag) => {
-    const [name, value] = [nameOfFlag(flag), unquoted(valueOfFlag(flag))];
+    const name = nameOfFlag(flag);
+    const value = unquoted(valueOfFlag(flag));
     if (name === 'from') return value;
     return name === 'mount' ? value.split(',').flatMap((one) => (one.startsWith('from=') ? one.slice(5) : [])) : [];
   });

@@ -19,7 +19,8 @@ const expressionOf = (glob: string) =>
   );
 
 function trimmed(value: string, operator: string, glob: string): string {
-  const [some, most] = [expressionOf(glob).replaceAll('.*', '.*?'), expressionOf(glob)];
+  const some = expressionOf(glob).replaceAll('.*', '.*?');
+  const most = expressionOf(glob);
   const expression = { '#': `${some}(.*)`, '##': `${most}(.*)`, '%': `(.*)${most}`, '%%': `(.*?)${most}` }[operator];
   const matcher = compilePattern(`(?s)${expression}`).matcher(value);
   return matcher.matches() ? (matcher.group(1) ?? '') : value;
@@ -37,7 +38,8 @@ class Expansion {
   /** Reads up to one of `stops`, outside quotes. */
   text(stops: string, depth: number): string {
     if (depth > MAX_DEPTH) throw new DockerfileError('variables are nested too deeply');
-    let [result, quote] = ['', ''];
+    let result = '';
+    let quote = '';
     for (let next; (next = this.word[this.at]) !== undefined && (quote || !stops.includes(next));) {
       this.at++;
       if (next === quote) quote = '';

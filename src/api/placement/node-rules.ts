@@ -30,7 +30,9 @@ export function mayRunOn(pod: Pod): (node: Node) => boolean {
   if (rulesSize(pod) > MAX_RULES_SIZE) return () => false;
   const { spec } = pod;
   const tolerations = spec?.tolerations ?? [];
-  const [selects, features, passesCordon] = [selectsNodes(spec), neededFeatures(spec), toleratesCordon(tolerations)];
+  const selects = selectsNodes(spec);
+  const features = neededFeatures(spec);
+  const passesCordon = toleratesCordon(tolerations);
   return (node) =>
     (passesCordon || !node.spec?.unschedulable) &&
     !untoleratedTaint(tolerations, node.spec?.taints ?? []) &&

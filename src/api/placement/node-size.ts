@@ -42,7 +42,8 @@ export function commonNeedsOf(pods: readonly Pod[]): Amounts {
 export function lackingOn({ status }: Node, needs: Amounts): string[] {
   const reported = status?.allocatable ?? status?.capacity;
   if (!reported || needs.size === 0) return [];
-  const [allocatable, capacity] = [amountsOf(reported as QuantityMap), amountsOf(status?.capacity as QuantityMap)];
+  const allocatable = amountsOf(reported as QuantityMap);
+  const capacity = amountsOf(status?.capacity as QuantityMap);
   return sortedNames(needs.keys()).filter((name) => {
     // A device is not allocatable while its plugin restarts.
     const has = (isExtended(name) ? capacity.get(name) : undefined) ?? allocatable.get(name);

@@ -111,7 +111,8 @@ export const DIRECTORY_MARK = '.skein-directory';
 const SIGNALS =
   'HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP TSTP TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS';
 /** The numbering of the C library, which reserves the first two real-time signals. */
-const [RTMIN, RTMAX] = [34, 64];
+const RTMIN = 34;
+const RTMAX = 64;
 
 /** Linux's number of `SIGQUIT`, `quit`, `3` or `SIGRTMIN+3`; undefined for anything else. */
 export function signalNumberOf(text: string): number | undefined {

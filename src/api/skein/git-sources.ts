@@ -12,7 +12,10 @@ export const SOURCE_LABEL = 'git.skein.dev/source';
 
 export const runnerNamespace = (source: string): string => `git-${source}`;
 /** The names of the objects in a runner's namespace. */
-export const [SETTINGS, STATUS, KEYS, RUNNER] = ['settings', 'status', 'keys', 'runner'] as const;
+export const SETTINGS = 'settings';
+export const STATUS = 'status';
+export const KEYS = 'keys';
+export const RUNNER = 'runner';
 /** A ConfigMap in each project's namespace, for those who may read only that. */
 export const REPORT = 'git.skein.dev';
 /** The directory in which a source's repository appears, under the name of the source. */

@@ -180,13 +180,15 @@ export function nodesOfVolume(volume: DeepReadonly<PersistentVolume>): string[] 
 
 /** The nodes that received the last copy, or made it, and report no fault. */
 export function soundHomesOf(volume: DeepReadonly<PersistentVolume>): string[] {
-  const [behind, reports] = [annotationOf(volume, BEHIND)?.split(',') ?? [], reportsOf(volume)];
+  const behind = annotationOf(volume, BEHIND)?.split(',') ?? [];
+  const reports = reportsOf(volume);
   return nodesOfVolume(volume).filter((home) => !behind.includes(home) && !reports.get(home)?.fault);
 }
 
 /** The nodes that are sound, those that are up to date even if damaged, and those that have any data. */
 function ranksOf(volume: DeepReadonly<PersistentVolume>): readonly [string[], string[], string[]] {
-  const [behind, reports] = [annotationOf(volume, BEHIND)?.split(',') ?? [], reportsOf(volume)];
+  const behind = annotationOf(volume, BEHIND)?.split(',') ?? [];
+  const reports = reportsOf(volume);
   const having = nodesOfVolume(volume).filter((home) => (reports.get(home)?.fault ?? 'Damaged') === 'Damaged');
   return [soundHomesOf(volume), having.filter((home) => !behind.includes(home)), having];
 }

@@ -51,7 +51,8 @@ function placeOf(text: string): { readonly namespace: string; readonly claim: st
 async function restore(what: string, flags: Flags, context: CliContext): Promise<void> {
   if (flags.replace && flags.as !== undefined) throw new UsageError('give --replace or --as, not both');
   if (flags.allowDataLoss && !flags.replace) throw new UsageError('--allow-data-loss needs --replace');
-  const [from, to] = [placeOf(what), placeOf(flags.as ?? what)];
+  const from = placeOf(what);
+  const to = placeOf(flags.as ?? what);
   if ((from.claim === undefined) !== (to.claim === undefined))
     throw new UsageError(`--as takes ${from.claim === undefined ? 'a NAMESPACE' : 'NAMESPACE/CLAIM'} here`);
   const { client } = await connect(flags, context);

@@ -35,7 +35,8 @@ export class Follower {
     );
     for (const deployment of shown) {
       const { namespace, result } = deployment;
-      const [state, before] = [JSON.stringify(deployment), this.printed.get(namespace)];
+      const state = JSON.stringify(deployment);
+      const before = this.printed.get(namespace);
       const isSame = before?.state === state && result !== 'Deploying';
       const log = isSame ? undefined : (await this.source.report(namespace).catch(unless(isForbidden)))?.log;
       if (!log) continue;

@@ -146,7 +146,8 @@ export async function pause(source: GitSource, isPaused: boolean, { stdout }: Cl
 export async function remove(source: GitSource, flags: { readonly yes?: boolean }, context: CliContext): Promise<void> {
   const { client, name, namespace } = source;
   const isOwn = (await source.find(NAMESPACES, '', namespace))?.metadata.labels?.[RUNNER_LABEL] === name;
-  const [settings, granted] = [isOwn ? await source.findSettings() : undefined, await namespacesOf(source)];
+  const settings = isOwn ? await source.findSettings() : undefined;
+  const granted = await namespacesOf(source);
   if (!isOwn && granted.length === 0) throw source.missing();
   const slots = granted.filter((one) => one.labels?.[PREVIEW_LABEL] === one.name);
   await confirm(

@@ -48,7 +48,10 @@ export type AddFlags = ConnectionFlags & { readonly [Flag in TextFlag]?: string 
   readonly [Flag in 'privileged' | 'accept' | 'yes']?: boolean;
 } & { readonly build?: string | false };
 
-const [SECOND, MINUTE, DAY, GIB] = [1_000, 60_000, 86_400_000, 2 ** 30];
+const SECOND = 1_000;
+const MINUTE = 60_000;
+const DAY = 86_400_000;
+const GIB = 2 ** 30;
 export const MAX_SLOTS = 50;
 const MAX_FILE_BYTES = 512 * 1024;
 
@@ -156,7 +159,8 @@ export function builderOf(
 
 function previewsOf(flags: AddFlags, earlier: GitSettings | undefined): GitSettings['previews'] {
   const before = earlier?.previews;
-  const [pattern, domain] = [flags.previews ?? before?.pattern, flags.domain?.toLowerCase() ?? before?.domain];
+  const pattern = flags.previews ?? before?.pattern;
+  const domain = flags.domain?.toLowerCase() ?? before?.domain;
   if (pattern === undefined) {
     if (flags.domain ?? flags.slots ?? flags.keep) throw new UsageError('--domain, --slots and --keep need --previews');
     return undefined;
@@ -169,7 +173,8 @@ function previewsOf(flags: AddFlags, earlier: GitSettings | undefined): GitSetti
   if (!isBranchName(pattern.replaceAll('*', 'x'))) throw invalid('previews', pattern, 'a pattern such as preview/*');
   if (domain === undefined) throw new UsageError('--previews needs --domain');
   if (dns1123Subdomain(domain).length > 0) throw invalid('domain', domain, 'a domain such as try.example.com');
-  const [slots, fewest] = [Number(flags.slots ?? before?.slots ?? 5), before?.slots ?? 1];
+  const slots = Number(flags.slots ?? before?.slots ?? 5);
+  const fewest = before?.slots ?? 1;
   if (!Number.isInteger(slots) || slots < fewest || slots > MAX_SLOTS)
     throw invalid(
       'slots',
@@ -181,7 +186,8 @@ function previewsOf(flags: AddFlags, earlier: GitSettings | undefined): GitSetti
 
 /** What was given for one server is never sent to another. */
 export function isSameServer(url: string, before: GitSettings | undefined): boolean {
-  const [a, b] = [parseAddress(url), before && parseAddress(before.url)];
+  const a = parseAddress(url);
+  const b = before && parseAddress(before.url);
   return a.protocol === b?.protocol && a.host === b.host && a.port === b.port;
 }
 

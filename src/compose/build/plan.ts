@@ -74,7 +74,8 @@ function secretsOf(build: Tree, project: Project, files: Files): BuildOptions['a
   return itemsOf(child(build, 'secrets'), 'secrets').map((item) => {
     const source = textAt(item, 'source');
     const secret = child(child(project.model, 'secrets'), source);
-    const [file, variable] = [textAt(secret, 'file'), textAt(secret, 'environment')];
+    const file = textAt(secret, 'file');
+    const variable = textAt(secret, 'environment');
     if (!variable && !(file && files.stat(file)?.kind === 'file'))
       throw errorAt(item.at, `the secret ${source} of a build needs a file that exists, or an environment variable`);
     const content = Buffer.from(variable ? (project.lookup(variable) ?? '') : files.read(file, room + 1));

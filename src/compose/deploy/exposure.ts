@@ -113,7 +113,8 @@ export const openingWarnings = (before: readonly KubeObject[], after: readonly K
 
 /** The hosts that an Ingress would serve again in place of a proxy, which may have got a password for them since. */
 export function republishedHosts(before: readonly KubeObject[], after: readonly KubeObject[]): string[] {
-  const [served, choices] = [hostsIn(before), choicesOf(after)];
+  const served = hostsIn(before);
+  const choices = choicesOf(after);
   const hosts = choices?.translatesRoutes ? hostsIn(after) : (choices?.keptHosts ?? []);
   return [...new Set(hosts)].filter((host) => !served.includes(host));
 }

@@ -134,7 +134,8 @@ function port(item: Tree, key: string, { budget }: Origin): Tree[] {
 
 const mount: Rewrite = (item, key, origin) => {
   const long = isEntries(item.value) ? item : shortMount(textOf(item, key), item.at, origin.warn);
-  const [source, target] = [textAt(long, 'source'), textAt(long, 'target')];
+  const source = textAt(long, 'source');
+  const target = textAt(long, 'target');
   const clean = withFields(long, {
     target: target === '' ? undefined : posix.join(target, '.').replace(/(?<=.)\/$/, ''),
   });

@@ -95,7 +95,8 @@ function projectName(given: string | undefined, fallback: string): string {
 
 function withEnvFiles(service: Tree, lookup: Lookup, sources: Sources, advice: string | undefined): Tree {
   const files = itemsOf(child(service, 'env_file'), 'env_file').flatMap((item) => {
-    const [path, format] = [textAt(item, 'path'), textAt(item, 'format')];
+    const path = textAt(item, 'path');
+    const format = textAt(item, 'format');
     const other = [...entriesOf(item, 'env_file').keys()].find((key) => !['path', 'required', 'format'].includes(key));
     if (other !== undefined) throw errorAt(item.at, `env_file.${other} is not a known key`);
     if (format !== '' && format !== 'raw') throw errorAt(item.at, `the env_file format ${quote(format)} is not known`);
@@ -125,7 +126,8 @@ export const LACKS_LABELS = 'x-lacks-labels';
 function withLabelFiles(service: Tree, sources: Sources): Tree {
   const items = itemsOf(child(service, 'label_file'), 'label_file');
   const files = items.map((item) => ({ path: textOf(item, 'label_file'), from: item.at }));
-  const [at, rest] = [items[0]?.at, without(service, 'label_file')];
+  const at = items[0]?.at;
+  const rest = without(service, 'label_file');
   if (!at) return rest;
   const missing = files.find(({ path }) => !sources.isFile(path));
   if (missing) {
@@ -171,7 +173,8 @@ export function readProject(options: ProjectOptions, files: Files, warn: Warn): 
   const profiles = options.profiles ?? (lookup('COMPOSE_PROFILES') ?? '').split(',').map((one) => one.trim());
   const resolved = (service: Tree) =>
     withLabelFiles(withEnvFiles(withoutBlanks(service), lookup, sources, options.envFileAdvice), sources);
-  const [enabled, disabled] = [new Map<string, Tree>(), new Map<string, Tree>()];
+  const enabled = new Map<string, Tree>();
+  const disabled = new Map<string, Tree>();
   for (const [key, service] of entriesOf(child(model, 'services'), 'services')) {
     const own = itemsOf(child(service, 'profiles'), 'profiles').map((item) => textOf(item, 'a profile'));
     const isEnabled = own.length === 0 || profiles.includes('*') || own.some((one) => profiles.includes(one));

@@ -151,7 +151,8 @@ export class ProjectDirectories {
    */
   private find(path: string): Location | undefined {
     const { claims, files } = this.context;
-    const [own, outer] = [this.own(path), this.around(path)];
+    const own = this.own(path);
+    const outer = this.around(path);
     if (claims.existing.has(own.claimName)) return own;
     for (let inner = outer; inner; inner = this.around(inner.root)) {
       const subPath = posix.relative(inner.root, path);
@@ -324,7 +325,8 @@ export function addInnerVolumes(
     if (!outer && !directories.isMounted(inner.root))
       mount.warnOfData(`${directories.shown(inner.root)} is still the volume ${inner.claimName}, and is not copied`);
     if (!outer) continue;
-    const [innerName, outerName] = [directories.shown(inner.root), directories.shown(outer.root)];
+    const innerName = directories.shown(inner.root);
+    const outerName = directories.shown(outer.root);
     mount.warnOfData(
       `${innerName} is a volume of its own, mounted over that place in ${outerName}; files cannot be renamed or hard-linked between the two`,
     );

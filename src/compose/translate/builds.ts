@@ -38,7 +38,8 @@ export function buildOf(key: string, service: Field, context: Context): Build | 
       .get(name)
       .entries()
       .flatMap(([one, value]) => (value.isSet ? [`${one}=${value.text()}`] : []));
-  const [input, file] = [build.get('dockerfile_inline').text(), build.get('dockerfile').text()];
+  const input = build.get('dockerfile_inline').text();
+  const file = build.get('dockerfile').text();
   pass(
     'file',
     input === undefined

@@ -173,7 +173,8 @@ export class Claims {
   /** `overlapping` has the services that can have several pods at once. */
   plans(namespace: string, project: string, overlapping: ReadonlySet<string>): ClaimPlan[] {
     return Array.from(this.claims, ([name, { origin, bytes, points, services }]) => {
-      const [kept, storageClassName] = [this.kept(name), this.classOf(name)];
+      const kept = this.kept(name);
+      const storageClassName = this.classOf(name);
       const isShared = services.size > 1 || [...services].some((one) => overlapping.has(one));
       const mode = isShared && !KEEPS_PODS_TOGETHER.has(storageClassName) ? 'ReadWriteMany' : 'ReadWriteOnce';
       const storage = sizeText(bytes ?? DEFAULT_BYTES);

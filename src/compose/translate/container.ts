@@ -13,7 +13,8 @@ const literal = (text: string) => text.replaceAll('$', () => '$$');
 
 export function addProgram({ service, container, pod }: Draft): void {
   const entrypoint = service.get('entrypoint');
-  const [first, rest] = [entrypoint.texts().map(literal), service.get('command').texts().map(literal)];
+  const first = entrypoint.texts().map(literal);
+  const rest = service.get('command').texts().map(literal);
   // Kubernetes cannot clear an image's entrypoint, only replace it.
   const isCleared = entrypoint.isSet && first.join('') === '';
   if (isCleared && rest.length === 0) throw entrypoint.error('an empty entrypoint needs a command');

@@ -31,7 +31,8 @@ const flagsOf = (options: Field) => (options.get('o').text() ?? '').split(',').f
 
 /** What the `local` driver mounts by its options. */
 function driverSource(draft: Draft, options: Field): Source {
-  const [type, device] = [options.get('type').text(), options.get('device').required()];
+  const type = options.get('type').text();
+  const device = options.get('device').required();
   const flags = flagsOf(options);
   const others = flags.filter((one) => !/^(r?bind$|r[ow]$|defaults$|addr=|size=)/.test(one));
   if (others.length > 0) options.get('o').warn(`${others.join(',')} has no effect`);
@@ -50,7 +51,9 @@ const claimNameOf = (key: string, volume: Field) => objectName(volume.get('name'
 
 /** In Docker, `name: PROJECT_KEY` is the default, so a volume keeps its claim when that is written out or removed. */
 function keptClaimName({ project, claims, root }: Context, key: string, volume: Field): string {
-  const [own, name, usual] = [claimNameOf(key, volume), volume.get('name').text(), `${project.name}_${key}`];
+  const own = claimNameOf(key, volume);
+  const name = volume.get('name').text();
+  const usual = `${project.name}_${key}`;
   const other = objectName(name === undefined ? usual : key);
   if ((name ?? usual) !== usual || claims.existing.has(own) || !claims.withData.has(other)) return own;
   const isTaken = root
@@ -113,7 +116,8 @@ function grant(draft: Draft, section: 'secrets' | 'configs', item: Field): void 
   const definition = definitionOf(draft.context, section, key, item);
   const isSecret = section === 'secrets';
   const mountPath = posix.resolve(isSecret ? '/run/secrets' : '/', item.get('target').text() ?? key);
-  const [path, mode] = [posix.basename(mountPath), item.get('mode').mode() ?? 0o444];
+  const path = posix.basename(mountPath);
+  const mode = item.get('mode').mode() ?? 0o444;
   const name = definition.get('name').text() ?? key;
   const external = { name: objectName(name), items: [{ key: name, path, mode }] };
   const placement = { mountPath, subPath: path, readOnly: true };

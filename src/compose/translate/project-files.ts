@@ -82,7 +82,8 @@ export function readDirectory(
       if (name === '.git') field.warn(`${posix.join(below, name)} is left out of the copy`);
       if (LEFT_OUT.has(name)) continue;
       if (++entries > MAX_ENTRIES) throw field.error(`${directory} has more than ${MAX_ENTRIES} files; ${TOO_MUCH}`);
-      const [path, full] = [posix.join(below, name), posix.join(directory, below, name)];
+      const path = posix.join(below, name);
+      const full = posix.join(directory, below, name);
       if (skipped.includes(full)) continue;
       const facts = files.stat(full);
       if (!facts?.realPath.startsWith(root) || facts.kind === 'other')

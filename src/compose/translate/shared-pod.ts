@@ -29,9 +29,11 @@ export function checkGuest({ service, run, pod }: Draft, host: Draft): void {
 }
 
 function absorb(host: Draft, guest: Draft): void {
-  const [pod, other] = [host.pod, guest.pod];
+  const pod = host.pod;
+  const other = guest.pod;
   const volumes = (other.volumes ?? []).filter(({ name }) => !pod.volumes?.some((one) => one.name === name));
-  const [own, more] = [pod.securityContext ?? {}, other.securityContext ?? {}];
+  const own = pod.securityContext ?? {};
+  const more = other.securityContext ?? {};
   const sysctls = new Map([...(own.sysctls ?? []), ...(more.sysctls ?? [])].map((one) => [one.name, one]));
   const groups = new Set([...(own.supplementalGroups ?? []), ...(more.supplementalGroups ?? [])]);
   const securityContext = present({ sysctls: [...sysctls.values()], supplementalGroups: [...groups] });

@@ -88,7 +88,8 @@ class Build {
 
   /** Never rejects: a failure is part of the answer. Resolves when the node can take the next build. */
   async run(): Promise<void> {
-    const [{ clock, log }, { signal, request, context }] = [this.deps, this.job];
+    const { clock, log } = this.deps;
+    const { signal, request, context } = this.job;
     const timeoutMs = Math.min(request.timeoutMs, MAX_BUILD_MS);
     const cancel = clock.timer(timeoutMs, () => this.stop(`it took longer than ${timeoutMs / 1_000} s`));
     const silence = clock.interval(HEARTBEAT_MS, () => this.say({}));

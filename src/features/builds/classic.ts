@@ -107,7 +107,8 @@ export class ClassicBuilder implements Builder {
     const refused = optionBeyondClassic(request) ?? beyondClassic(file);
     if (refused) throw new Error(`${refused} needs Buildah, and ${this.settings.lack}`);
     log(`Using Docker's classic builder, because ${this.settings.lack}\n`);
-    const [images, names] = [await BaseImages.of(this.deps, this.job), this.baseImagesOf(file)];
+    const images = await BaseImages.of(this.deps, this.job);
+    const names = this.baseImagesOf(file);
     const hasPrivate = names.some((name) => images.hasCredentials(name));
     for (const name of hasPrivate ? names : []) await images.get(name);
     // The engine has no credentials, so it must not pull those again.

@@ -21,7 +21,8 @@ const creating = (
 });
 
 async function forward(calls: NodeCalls, { url, rest: node, upload, response, isAllowed }: RouteCall): Promise<void> {
-  const [namespace, pod] = [url.searchParams.get('namespace'), url.searchParams.get('pod')];
+  const namespace = url.searchParams.get('namespace');
+  const pod = url.searchParams.get('pod');
   if (!node || !namespace || !pod) throw badRequest('a build needs a node, a namespace and a pod');
   if (!isAllowed(creating(PODS, namespace, pod, 'exec')))
     throw forbidden(PODS, pod, "a build in a pod's network needs the right to create pods/exec");

@@ -51,7 +51,8 @@ function volumesWithout(cluster: ClusterState, node: string) {
   const isOpen = (name: string) => nodeNamed(cluster, name)?.spec?.unschedulable !== true;
   const used = claimsInUse(cluster);
   const [copies, downtime]: [string[], string[]] = [[], []];
-  const [boundClaims, heldClaims] = [new Set<string>(), new Set<string>()];
+  const boundClaims = new Set<string>();
+  const heldClaims = new Set<string>();
   for (const { volume, lease } of cluster.volumes) {
     const claim = claimOf(volume);
     const homes = nodesOfVolume(volume);

@@ -73,7 +73,8 @@ export class LinuxKernel implements Kernel {
 
   async bind(queue: number, listener: HolderListener): Promise<void> {
     if (!this.holder || this.holder.isOver) {
-      const [path, program] = [join(this.directory, 'holder'), nativeProgram('holder', process.arch)];
+      const path = join(this.directory, 'holder');
+      const program = nativeProgram('holder', process.arch);
       if (!program) throw new HolderError(`there is no packet holder for the architecture ${process.arch}`);
       await mkdir(this.directory, { recursive: true });
       await putProgram(path, program);

@@ -99,7 +99,8 @@ export class SleepReport {
   }
 
   staysAwake(synced: SyncedPod, text: string): void {
-    const [last, atMs] = [this.obstacles.get(synced), this.deps.clock.monotonicMs()];
+    const last = this.obstacles.get(synced);
+    const atMs = this.deps.clock.monotonicMs();
     if (last?.text === text && atMs - last.atMs < REPEAT_MS) return;
     this.obstacles.set(synced, { text, atMs });
     this.event(synced, 'Warning', 'CannotSleep', `The pod stays awake, because ${text}`);

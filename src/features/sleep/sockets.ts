@@ -50,7 +50,9 @@ export function socketsIn(tables: SocketTables): Sockets {
   for (const [protocol, table] of tables) {
     for (const line of table.split('\n').slice(1)) {
       const [, from = '', number = '', to = '', , state = ''] = line.trim().split(/[ :]+/, 6);
-      const [local, remote, port] = [unmapped(from), unmapped(to), `${Number.parseInt(number, 16)}/${protocol}`];
+      const local = unmapped(from);
+      const remote = unmapped(to);
+      const port = `${Number.parseInt(number, 16)}/${protocol}`;
       if (isLoopback(local)) continue;
       if (state === LISTENING[protocol]) listening.add(port);
       else if (protocol === 'TCP' && CONNECTED.has(state) && remote !== local && remote !== PROBES)

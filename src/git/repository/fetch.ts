@@ -67,7 +67,8 @@ async function readAll(store: Store, id: string): Promise<Commit> {
     for await (const { name, oid, mode } of entriesIn(store, tree)) {
       if (/^\.{0,2}$|\/|^\.git$/.test(name) || name.length > 255)
         throw refused(`the commit has a file named ${quote(name)}`);
-      const [key, before] = [`${depth} ${mode} ${oid}`, { ...total }];
+      const key = `${depth} ${mode} ${oid}`;
+      const before = { ...total };
       const found = known.get(key) ?? {
         entry: await read(oid, mode, depth),
         count: total.count - before.count + 1,

@@ -9,7 +9,9 @@ import { packets, refused, RepositoryError } from './remote.js';
 export const MAX_ENTRIES = 50_000;
 export const MAX_UNPACKED_BYTES = 256 * 2 ** 20;
 export const MAX_OBJECT_BYTES = 64 * 2 ** 20;
-const [TREE, OFFSET_DELTA, REFERENCE_DELTA] = [2, 6, 7];
+const TREE = 2;
+const OFFSET_DELTA = 6;
+const REFERENCE_DELTA = 7;
 const MAX_TREE_BYTES = 4 * 2 ** 20;
 const DATA_BAND = 1;
 const CHECKSUM_BYTES = 20;
@@ -19,7 +21,8 @@ export const tooLarge = () => refused(`the commit has more than ${MAX_UNPACKED_B
 
 /** Reads a number whose first byte has `bits` of it, and each further one seven. */
 function sizeAt(bytes: Buffer, start: number, bits = 7): [size: number, end: number] {
-  let [size, end] = [bytes.readUInt8(start) % 2 ** bits, start + 1];
+  let size = bytes.readUInt8(start) % 2 ** bits;
+  let end = start + 1;
   for (let shift = bits; bytes.readUInt8(end - 1) >= 0x80; shift += 7) {
     if (shift > 56) throw new RangeError('a size is too long');
     size += (bytes.readUInt8(end++) % 0x80) * 2 ** shift;

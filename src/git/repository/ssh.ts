@@ -102,7 +102,8 @@ export async function openUploadPack(address: Address, remote: Remote, signal: A
   let complaint = '';
   channel.stderr.on('data', (chunk: Buffer) => (complaint = `${complaint}${chunk.toString()}`.slice(0, 300)));
   const chunks = () => channel.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
-  let [rest, isComplete] = [Buffer.alloc(0), false];
+  let rest = Buffer.alloc(0);
+  let isComplete = false;
   const advertisement = await collect(chunks(), MAX_LISTING_BYTES, (chunk) => {
     const unread = (rest = Buffer.concat([rest, chunk]));
     for (const [content, end] of packets(unread)) [rest, isComplete] = [unread.subarray(end), content.length === 0];

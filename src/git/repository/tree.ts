@@ -92,7 +92,8 @@ export class TreeFiles implements Files {
   }
 
   read(path: string, maxBytes: number): Buffer {
-    const [entry, shown] = [this.find(path)?.entry, posix.relative(this.top, path)];
+    const entry = this.find(path)?.entry;
+    const shown = posix.relative(this.top, path);
     if (entry?.kind !== 'file') throw new ComposeError(`${quote(shown)} is not a file in the repository`);
     for (const secret of entry.secrets ?? []) this.secrets.add(secret);
     return contentOf(entry, shown).subarray(0, maxBytes);

@@ -29,7 +29,8 @@ const specOf = ({ id, clock }: Holder) => ({
 });
 
 async function acquire(source: GitSource, holder: Holder): Promise<void> {
-  const [{ client, namespace }, { clock }] = [source, holder];
+  const { client, namespace } = source;
+  const { clock } = holder;
   let seen = { version: '', sinceMs: 0 };
   for (; ; await clock.sleep(RETRY_MS)) {
     const lease = await source.find(LEASES, namespace, RUNNER);

@@ -24,7 +24,9 @@ async function changeOf({ client, namespace }: GitSource, settings: GitSettings,
 }
 
 async function turn(source: GitSource, child: RunProcess, clock: Clock): Promise<void> {
-  const [settings, status, keys] = [await source.settings(), await source.status(), await source.keys()];
+  const settings = await source.settings();
+  const status = await source.status();
+  const keys = await source.keys();
   const ended = new AbortController();
   const changed = changeOf(source, settings, ended.signal);
   const next = Promise.race([changed, clock.sleep(pauseMs(settings, status, clock.nowMs()), ended.signal)]);

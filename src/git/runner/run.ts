@@ -206,7 +206,8 @@ async function perform(run: Run, hasCrashed: boolean): Promise<void> {
 /** With `hasCrashed` it only records that the last run was killed. */
 export const runOnce = (source: GitSource, holder: Holder, stdout: TextSink, hasCrashed = false): Promise<void> =>
   withLease(source, holder, async (confirm) => {
-    const [settings, keys] = [await source.settings(), await source.keys()];
+    const settings = await source.settings();
+    const keys = await source.keys();
     const status = new StatusWriter(source, confirm, await source.status());
     if (!settings.isPaused)
       await perform({ source, settings, keys, status, confirm, stdout, clock: holder.clock }, hasCrashed);

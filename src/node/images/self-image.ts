@@ -55,7 +55,8 @@ async function layerOf(shared: readonly string[]): Promise<TarEntry[]> {
     ...shared.map((path) => [join(path), path] as const),
     ...bundled.sort().map((path) => [join(SELF_MAIN, '../..', path), join(BUNDLE, path)] as const),
   ]);
-  const [directories, files] = [new Set<string>(), [] as TarEntry[]];
+  const directories = new Set<string>();
+  const files = [] as TarEntry[];
   for (const [target, source] of sources) {
     const stats = await stat(source);
     if (!stats.isFile()) continue;

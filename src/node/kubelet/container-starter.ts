@@ -240,7 +240,8 @@ export class ContainerStarter {
 
   /** Waits for a client to attach. Aborting the result ends that attach; it is aborted if the pod has begun to end. */
   private async hold(state: PodState, id: string, name: string): Promise<AbortController> {
-    const [attached, failed] = [deferred(), new AbortController()];
+    const attached = deferred();
+    const failed = new AbortController();
     state.held = { id, name, release: () => attached.resolve(), failed: failed.signal };
     const released = unlessEnded(attached.promise, state.ending.signal);
     await this.deps.slots.waitFor(waitAtMost(this.deps.clock, AWAIT_ATTACH_SECONDS * 1000, released));

@@ -81,7 +81,8 @@ class Launcher implements Command {
         waiting.signal = name;
         if (waiting.pid > 0) killQuietly(waiting.pid, name);
       };
-      const [stop, terminate] = [endWith('SIGKILL'), endWith('SIGTERM')];
+      const stop = endWith('SIGKILL');
+      const terminate = endWith('SIGTERM');
       const cancel = limitProgram(options, stop);
       signal?.addEventListener('abort', terminate, { once: true });
       this.waiting.set(id, {
@@ -143,7 +144,8 @@ class Launcher implements Command {
 
 /** Piece by piece, so that what is left out is never in memory as a whole. */
 async function readWithout(path: string, prefixes: readonly string[]): Promise<string> {
-  let [kept, rest] = ['', ''];
+  let kept = '';
+  let rest = '';
   for await (const piece of createReadStream(path, 'utf8') as AsyncIterable<string>) {
     const end = piece.lastIndexOf('\n') + 1;
     if (end > 0) kept += withoutLines(rest + piece.slice(0, end), prefixes);

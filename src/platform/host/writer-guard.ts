@@ -187,7 +187,8 @@ export class WriterGuard {
   async snapshotFrozen(parts: readonly { volume: string; source: string; path: string }[]): Promise<string> {
     const volumes = parts.map(({ volume }) => volume);
     const paths = parts.flatMap(({ source, path }) => [source, path]);
-    const [name, pattern] = [`${volumes[0]}${INSTANT}`, await this.writersOfAll(volumes)];
+    const name = `${volumes[0]}${INSTANT}`;
+    const pattern = await this.writersOfAll(volumes);
     const answer = await this.process.ask('snapshot', name, SNAPSHOT_FREEZE_MS, pattern, '', ...paths);
     return checkInstant(answer, 'no snapshots of one instant');
   }
@@ -197,7 +198,8 @@ export class WriterGuard {
    * this process exits. Rejects if that came first, or if a container that uses a volume has started meanwhile.
    */
   async whileFrozen<T>(volumes: readonly string[], work: () => Promise<T>, limitMs: number): Promise<T> {
-    const [name, what] = [`${++this.freezes}@${INSTANT}`, 'the writers could not be kept frozen'];
+    const name = `${++this.freezes}@${INSTANT}`;
+    const what = 'the writers could not be kept frozen';
     checkInstant(await this.process.ask('freeze', name, Math.ceil(limitMs), await this.writersOfAll(volumes)), what);
     const [done] = await Promise.allSettled([Promise.resolve().then(work)]);
     const answer = await this.process.ask('thaw', name);

@@ -94,7 +94,8 @@ export class Import {
     const claims = (await client.objects()).filter(isClaim);
     // The claims of an unfinished import may still get another size or class.
     const translation = translated(claims.filter((claim) => importMarkOf(claim) === undefined));
-    const [containers, volumes] = [await this.docker.containers(), await this.docker.volumes()];
+    const containers = await this.docker.containers();
+    const volumes = await this.docker.volumes();
     const plan = planImport({ project, translation, containers, volumes, files: { ...diskFiles, isEmpty } });
     const names = plan.claims.map(({ name }) => name);
     refuseOtherData(claims, names);
@@ -235,7 +236,9 @@ export class Import {
 
   private async copy(job: Job, part: Part & Scan, present: TreeDigest | undefined): Promise<void> {
     const { clock } = this.deps.context;
-    const [place, onProgress, startMs] = [placeOf(job, part), this.progressOf(job, part), clock.monotonicMs()];
+    const place = placeOf(job, part);
+    const onProgress = this.progressOf(job, part);
+    const startMs = clock.monotonicMs();
     const size = `${part.entries} files, ${amountText(part.bytes)}`;
     this.say(
       `volume ${place}: ${present ? 'comparing the earlier copy of' : 'copying'} ${size} on ${this.podOf(job.name).spec?.nodeName}`,

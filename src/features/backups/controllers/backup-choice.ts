@@ -53,7 +53,8 @@ export async function chooseBackup(target: OpenTarget, cluster: string, spec: Ba
     if (isAffected && at >= MAX_EXPLAINED && (withWarnings !== undefined || at >= MAX_MANIFESTS_READ / 2)) continue;
     if (reasons.length >= MAX_MANIFESTS_READ) break;
     const manifest = await target.manifestOf(backup);
-    const [hasIt, problems] = [has(manifest, spec), problemsOf(manifest, spec)];
+    const hasIt = has(manifest, spec);
+    const problems = problemsOf(manifest, spec);
     if (hasIt && (named !== undefined || problems.length === 0)) return choiceAt(at, backup, manifest);
     if (hasIt && problems.every(({ isWarning }) => isWarning)) withWarnings ??= choiceAt(at, backup, manifest);
     const why = problems.length > 0 ? firstFew(problems.map(problemText)) : `it does not have ${what}`;

@@ -281,7 +281,8 @@ export class BackupRun {
   private async savePart(namespace: string, save: (overdue: AbortSignal) => Promise<NotedPart>): Promise<NotedPart> {
     const { actions, clock, signal } = this.deps;
     signal.throwIfAborted();
-    const [spentMs, beganMs] = [this.volumeMs.get(namespace) ?? 0, clock.monotonicMs()];
+    const spentMs = this.volumeMs.get(namespace) ?? 0;
+    const beganMs = clock.monotonicMs();
     const leftMs = NAMESPACE_VOLUME_MS - spentMs;
     const tooLong = new BackupError(`the namespace has used its ${NAMESPACE_VOLUME_HOURS} hours for volumes`);
     if (leftMs <= 0) throw tooLong;
@@ -315,7 +316,8 @@ export class BackupRun {
     const { clock, actions, signal } = this.deps;
     const { uid, namespace } = pod.metadata;
     if (this.hooks.has(uid)) return this.hooks.get(uid);
-    const [spentMs, beganMs] = [this.hookMs.get(namespace) ?? 0, clock.monotonicMs()];
+    const spentMs = this.hookMs.get(namespace) ?? 0;
+    const beganMs = clock.monotonicMs();
     const leftMs = NAMESPACE_HOOK_SECONDS * 1000 - spentMs;
     try {
       const hook = hookOf(pod);

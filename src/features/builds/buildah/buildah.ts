@@ -44,8 +44,10 @@ class BuildahBuilder implements Builder {
 
   /** Takes nothing of the context, so another builder can still have it. */
   async start(): Promise<void> {
-    const [{ programs, cache }, { holder, request, signal, log }] = [this, this.job];
-    const [resolvConf, cgroupFiles] = [await resolvConfOf(holder), await cgroupFilesOf(holder)];
+    const { programs, cache } = this;
+    const { holder, request, signal, log } = this.job;
+    const resolvConf = await resolvConfOf(holder);
+    const cgroupFiles = await cgroupFilesOf(holder);
     if (cgroupFiles.length === 0) this.job.stop('its pod has ended');
     signal.throwIfAborted();
     const settings = { programs, cgroupFiles, pid: holder.pid, root: cache.mountPoint, disk: cache.file };
@@ -59,7 +61,8 @@ class BuildahBuilder implements Builder {
   }
 
   async build(): Promise<Readable> {
-    const [{ sandbox }, { request, context, platform }] = [this, this.job];
+    const { sandbox } = this;
+    const { request, context, platform } = this.job;
     if (!sandbox) throw new Error('the builder has not started');
     const prepared = forBuildah(this.job.dockerfile, request, platform, this.programs.version);
     await this.converse(sandbox, () => sandbox.send(context.iterator({ destroyOnReturn: false })));

@@ -118,7 +118,8 @@ class Sources implements Names {
 
   private imageName(name: string, platform: string): string {
     if (name === 'scratch' || this.contexts.has(name)) return name;
-    const [stored, { own, wanted }] = [storedName(name), this.platforms];
+    const stored = storedName(name);
+    const { own, wanted } = this.platforms;
     // The node keeps images of its own platform only. Buildah pulls the others, and has no credentials.
     if (architectureOf(platform || wanted) !== architectureOf(own))
       return name.includes('/') ? name : `library/${name}`;

@@ -39,7 +39,8 @@ async function filesOf(command: Command, program: string): Promise<string[]> {
 
 /** Resolves with what to do if they are not there. */
 export async function findPrograms(command: Command): Promise<Programs | string> {
-  const [buildah, runtime] = [await find('buildah'), await find('runc', 'crun')];
+  const buildah = await find('buildah');
+  const runtime = await find('runc', 'crun');
   if (!buildah) return `it is not installed; ${BUILDAH_ADVICE}`;
   const version = /version (\d+\.\d+)/.exec((await command.run(buildah, ['--version'])).stdout)?.[1] ?? 'unknown';
   if (!isRecentBuildah(version)) return `its version is ${version}; ${BUILDAH_ADVICE}`;

@@ -109,7 +109,8 @@ export class Sandbox {
 
   /** Small pieces are joined, because each chunk costs a process. */
   async send(content: AsyncIterable<Buffer>): Promise<void> {
-    let [pieces, size] = [[] as Buffer[], 0];
+    let pieces = [] as Buffer[];
+    let size = 0;
     const flush = async () => {
       if (size > 0) await this.write(Buffer.concat([Buffer.from(`${size}\n`), ...pieces]));
       [pieces, size] = [[], 0];

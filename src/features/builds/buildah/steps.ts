@@ -60,7 +60,8 @@ function mountIn(flag: string, names: Names): Mount {
   const mount = new Map([['type', 'bind']]);
   for (const field of unquoted(valueOfFlag(flag)).split(',')) {
     const [written = ''] = field.split('=', 1);
-    const [name, value] = [FIELD_NAMES.get(written) ?? written.toLowerCase(), field.slice(written.length + 1)];
+    const name = FIELD_NAMES.get(written) ?? written.toLowerCase();
+    const value = field.slice(written.length + 1);
     if (name === 'ro' || name === 'rw') mount.set((name === 'ro') === (value !== 'false') ? 'ro' : 'rw', '');
     else mount.set(name, name === 'required' ? value || 'true' : value);
   }
@@ -84,7 +85,8 @@ function flagFor(mount: Iterable<readonly [string, string]>): string {
 const fileOfVariable = (name: string) => `/run/secrets/.variable-${name}`;
 
 function mountFlags(mount: Mount, names: Names): string[] {
-  const [from, variable] = [mount.get('from'), mount.get('env')];
+  const from = mount.get('from');
+  const variable = mount.get('env');
   const rest = new Map([...mount].filter(([name]) => name !== 'env'));
   if (from !== undefined) rest.set('from', names.source(from));
   if (variable === undefined) return [flagFor(rest)];
@@ -124,7 +126,8 @@ function excludeOf(step: Instruction, pattern: string): string {
 }
 
 function flagOf(step: Instruction, flag: string, names: Names): string | string[] {
-  const [name, value] = [nameOfFlag(flag), valueOfFlag(flag)];
+  const name = nameOfFlag(flag);
+  const value = valueOfFlag(flag);
   const why = REFUSED.get(`${step.keyword} --${name}`);
   if (why) throw refusal(step, `${step.keyword} --${name} is not supported; ${why}`);
   if (name === 'chmod' && /[+=-]/.test(value) && !value.includes('$'))

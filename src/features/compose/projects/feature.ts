@@ -92,7 +92,8 @@ export function projectRoutes(deps: ProjectCommandsDeps): Route[] {
     const own = [...running].filter(({ namespace }) => namespace === asked.namespace);
     if (running.size >= MAX_COMMANDS || own.length >= MAX_COMMANDS_PER_NAMESPACE)
       throw new ApiError(429, 'TooManyRequests', 'this peer runs too many commands; try again when one has ended');
-    let [isOpen, bytes] = [true, 0];
+    let isOpen = true;
+    let bytes = 0;
     response.once('close', () => (isOpen = false));
     const send = (message: ProjectMessage) => {
       const line = Buffer.from(`${JSON.stringify(message)}\n`);

@@ -140,7 +140,8 @@ export class DistributionApi implements RegistryHandlers {
   }
 
   private async listTags(call: RouteCall, { repository }: RegistryPath): Promise<void> {
-    const [last, count] = [call.url.searchParams.get('last') ?? '', Number(call.url.searchParams.get('n') ?? Infinity)];
+    const last = call.url.searchParams.get('last') ?? '';
+    const count = Number(call.url.searchParams.get('n') ?? Infinity);
     const all = (await this.deps.catalog.records(repository.namespace))
       .flatMap((record) => (record.kind === 'tag' && record.repository.path === repository.path ? [record.tag] : []))
       .filter((tag) => tag > last)

@@ -130,7 +130,8 @@ export const conntrackGauge = (cgroups: Cgroups, command: Command): Gauge => ({
   shortage: 'ShortOfConntrackEntries',
   look() {
     const read = (name: string) => kernelNumber(join(cgroups.proc, 'sys/net/netfilter', `nf_conntrack_${name}`));
-    const [used, capacity] = [read('count'), read('max')];
+    const used = read('count');
+    const capacity = read('max');
     if (!(capacity > 0 && used >= FULL * capacity)) return undefined;
     let sample: Promise<string[]> | undefined;
     return {

@@ -216,7 +216,8 @@ class VolumeArchives {
   }
 
   private try(load: Load, archive: Bytes): Promise<string[]> {
-    const [bytes = 0, archiveBytes] = [bytesIn(load.volumeBytes), bytesIn(load.archiveBytes)];
+    const bytes = bytesIn(load.volumeBytes) ?? 0;
+    const archiveBytes = bytesIn(load.archiveBytes);
     const isDirectory = load.isDirectory === 'true';
     return this.inScratch(TRIAL_VOLUME, { bytes, isDirectory }, async (path) => {
       if ((archiveBytes ?? 0) > (await this.filler.roomAt(path, SPARED_BY_TRIAL)))

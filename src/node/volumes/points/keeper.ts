@@ -118,7 +118,8 @@ export class PointKeeper implements Service {
     const { clock, disk, points } = this.deps;
     while (!this.isStopped) {
       const room = await points.disk.room();
-      const [before, now] = [this.seen, { atMs: clock.monotonicMs(), bytes: roomForPoints(room) }];
+      const before = this.seen;
+      const now = { atMs: clock.monotonicMs(), bytes: roomForPoints(room) };
       const usedBytes = Math.max(0, before.bytes - now.bytes);
       const comingBytes = (usedBytes * FREEING_MS) / Math.max(TICK_MS, now.atMs - before.atMs);
       this.seen = now;
@@ -193,7 +194,8 @@ export class PointKeeper implements Service {
     const changed: string[] = [];
     const idle: Point[] = [];
     for (const object of project) {
-      const [volume, choice] = [object.spec?.csi?.volumeHandle ?? '', this.choiceOf(object)];
+      const volume = object.spec?.csi?.volumeHandle ?? '';
+      const choice = this.choiceOf(object);
       const own = (byVolume.get(volume) ?? []).filter(({ cause }) => cause === 'scheduled');
       const createdMs = Date.parse(object.metadata.creationTimestamp ?? '');
       const slotMs = choice?.type === 'on' ? dueSlotOf(own, choice.settings, createdMs, clock.nowMs()) : undefined;

@@ -100,7 +100,8 @@ export class PointCopies {
 
   private async receive(volume: string, name: string, content: Readable, isTrusted: boolean): Promise<void> {
     const { clock, has, points, volumes } = this.deps;
-    const [point, object] = [parsePoint(name), volumes.get('', volume)];
+    const point = parsePoint(name);
+    const object = volumes.get('', volume);
     if (point?.volume !== volume) throw new Refused(`${name} is not a point of ${volume}`);
     if (!object || isBeingReclaimed(object) || (await has(volume)))
       throw new Refused(`node ${this.node} takes no points of ${volume}`);

@@ -29,7 +29,8 @@ export const nameOf = ({ atMs, cause, version, owner, within, volume }: Point): 
 
 export function parsePoint(name: string): Point | undefined {
   const [time = '', word, version = '', owner = '', position, ...rest] = name.slice(POINT.length).split('-');
-  const [cause, within] = [POINT_CAUSES.find((one) => one === word), parseNumber(position)];
+  const cause = POINT_CAUSES.find((one) => one === word);
+  const within = parseNumber(position);
   if (!cause || !within || !/^\d{1,15}$/.test(time) || rest.length === 0) return undefined;
   const point = { volume: rest.join('-'), atMs: Number(time), cause, version, owner, within };
   return nameOf(point) === name ? point : undefined;

@@ -42,7 +42,8 @@ export interface PoolPointDiskDeps {
 }
 
 /** The next agent erases what is left under these names. */
-const [TAKING, GOING] = [`${CLONE}taking-`, `${CLONE}going-`];
+const TAKING = `${CLONE}taking-`;
+const GOING = `${CLONE}going-`;
 
 export class PoolPointDisk implements PointDisk {
   private readonly subvolumes: Subvolumes;

@@ -11,8 +11,10 @@ const KEPT_REWINDS = 3;
 const MIN_INTERVAL_MS = 10_000;
 /** A new volume is still being set up. */
 const FIRST_POINT_MS = 10 * 60_000;
-/** Points go before the trash erases anything, and by this share of the pool earlier, or this many bytes. */
-const [MARGIN_SHARE, MARGIN_BYTES] = [0.05, 2 ** 30];
+/** Points go before the trash erases anything, and by this share of the pool earlier. */
+const MARGIN_SHARE = 0.05;
+/** Takes the place of that share if it is less. */
+const MARGIN_BYTES = 2 ** 30;
 
 const intervalOf = ({ keepMs, scheduled }: PointSettings) => Math.max(MIN_INTERVAL_MS, keepMs / scheduled);
 

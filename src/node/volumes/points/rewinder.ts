@@ -105,7 +105,8 @@ export class Rewinder {
     const { points } = this.deps;
     const wanted = [];
     for (const volume of volumes) {
-      const [object, why] = [await this.need(volume), await points.disk.refusalOf(volume)];
+      const object = await this.need(volume);
+      const why = await points.disk.refusalOf(volume);
       if (why !== undefined) throw new Refused(`the volume ${volume} can have no point: ${why}`);
       wanted.push({ ...occasion, volume, owner: ownerOf(object), alone: isSharedOverNfs(object) ? volume : '' });
     }

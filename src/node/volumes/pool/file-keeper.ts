@@ -20,17 +20,23 @@ export interface FileKeeperDeps {
   >;
 }
 
-/** The time between ticks: while the pool changes, while a writer could fill it within a second, and otherwise. */
-const [BUSY_MS, EXPOSED_MS, REST_MS] = [100, 250, 1_000];
+/** The time between ticks while the pool changes. */
+const BUSY_MS = 100;
+/** The same while a writer could fill it within a second. */
+const EXPOSED_MS = 250;
+const REST_MS = 1_000;
 /** Finds what the counters do not show, such as room that a short disk has gained. */
-const [REFRESH_MS, REFRESH_SOON_MS] = [30_000, 5_000];
+const REFRESH_MS = 30_000;
+const REFRESH_SOON_MS = 5_000;
 /** The pool grows by what its writers add in this time. */
 const BURST_MS = 5_000;
 /** A smaller change of the counters is not worth a look. */
 const NOTICEABLE_BYTES = 4 * 2 ** 20;
 const RETRY_MS = 60_000;
-/** The time between attempts to shrink the pool, and the same on a disk that is short of room. */
-const [SHRINK_MS, SHRINK_SOON_MS] = [600_000, 30_000];
+/** The time between attempts to shrink the pool. */
+const SHRINK_MS = 600_000;
+/** The same on a disk that is short of room. */
+const SHRINK_SOON_MS = 30_000;
 const REPEAT_MS = 3_600_000;
 
 export class FileKeeper implements Service {
@@ -96,8 +102,10 @@ export class FileKeeper implements Service {
       if (pool.isMisplaced) this.tendIfDue();
       return REST_MS;
     }
-    const [nowMs, activity] = [clock.monotonicMs(), file.activity()];
-    const [addedBytes, sinceTickMs] = [activity - this.seen.activity, Math.max(BUSY_MS, nowMs - this.tickedAtMs)];
+    const nowMs = clock.monotonicMs();
+    const activity = file.activity();
+    const addedBytes = activity - this.seen.activity;
+    const sinceTickMs = Math.max(BUSY_MS, nowMs - this.tickedAtMs);
     this.tickedAtMs = nowMs;
     const isBusy = Math.abs(addedBytes) >= NOTICEABLE_BYTES;
     if (!isBusy && nowMs < this.seen.untilMs) return this.seen.pauseMs;

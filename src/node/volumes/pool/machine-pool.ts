@@ -56,8 +56,10 @@ export interface PoolUsers {
 }
 
 const BTRFS_MAGIC = 0x9123683e;
-/** One turn of reclaiming moves at most this much, and leaves this much of the pool free. */
-const [MAX_MOVED_BYTES, SPARED_BYTES] = [256 * 2 ** 20, 32 * 2 ** 20];
+/** One turn of reclaiming moves at most this much. */
+const MAX_MOVED_BYTES = 256 * 2 ** 20;
+/** What reclaiming leaves free in the pool. */
+const SPARED_BYTES = 32 * 2 ** 20;
 
 export const poolMountIn = (dataDir: string): string => join(dataDir, 'volumes', 'btrfs');
 
@@ -350,7 +352,8 @@ export class MachinePool implements VolumePool, PoolSpace {
   /** Nothing is mounted over volumes that are in the data directory's own btrfs. */
   private async mountPool(): Promise<void> {
     const { device } = this;
-    const [hasFile, hasSubvolumes] = [await exists(this.file), await exists(this.subvolumes)];
+    const hasFile = await exists(this.file);
+    const hasSubvolumes = await exists(this.subvolumes);
     if (device !== undefined && !hasFile && !hasSubvolumes) return mountDevice(this.disk, await device.toMount());
     if (await isBtrfs(this.mount)) {
       if (device !== undefined)
@@ -376,7 +379,8 @@ export class MachinePool implements VolumePool, PoolSpace {
   /** A file is resized only if it is the one device of the mounted btrfs. */
   private async openFile(pool: BtrfsPool, counters: BtrfsCounters): Promise<void> {
     const { command, log } = this.deps;
-    const [devices, loops] = [counters.devices(), await loopsOf(command, this.file)];
+    const devices = counters.devices();
+    const loops = await loopsOf(command, this.file);
     const isInFile = devices.length === 1 && loops.some((loop) => basename(loop) === devices[0]);
     if (isInFile || (await this.move?.hasBegun())) this.counters = counters;
     if (!isInFile) return;

@@ -38,7 +38,8 @@ export class PoolDevice {
 
   /** The name, if it still leads to the disk that it led to at first. Throws {@link PoolError}. */
   async confirmed(): Promise<string> {
-    const [before, hardware] = [await this.read(), await this.hardware()];
+    const before = await this.read();
+    const hardware = await this.hardware();
     if (hardware === '' || hardware === before.hardware) return this.name;
     if (before.hardware !== '') throw this.refusal(`it was the disk ${before.hardware}, and is ${hardware} now`);
     await this.write({ ...before, hardware });

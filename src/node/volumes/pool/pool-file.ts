@@ -46,8 +46,10 @@ export interface PoolFileOptions {
 const MIB = 2 ** 20;
 /** A resize may have to wait for another operation. */
 const STALL_MS = 30 * 60_000;
-/** A sparse file is trimmed when it has this share of its length unused, or this many bytes if that is less. */
-const [MAX_UNUSED_SHARE, MAX_UNUSED_BYTES] = [1 / 8, 2 ** 30];
+/** A sparse file is trimmed when it has this share of its length unused. */
+const MAX_UNUSED_SHARE = 1 / 8;
+/** Takes the place of that share if it is less. */
+const MAX_UNUSED_BYTES = 2 ** 30;
 /** Smaller gaps stay with a sparse file: what is written there again costs the disk below no new extents. */
 const MIN_TRIM = '4M';
 
@@ -220,7 +222,8 @@ export class PoolFile {
       const state = await this.measure();
       // Moved data is written to holes here. If the disk ran full, the pool would turn read-only. A step moves what it
       // cuts off, and the rest of the chunk that it cuts through.
-      const [chunk, room] = [largestChunkOf(state), state.disk.freeBytes - MARGIN_BYTES];
+      const chunk = largestChunkOf(state);
+      const room = state.disk.freeBytes - MARGIN_BYTES;
       const step = room >= state.usedBytes ? chunk : Math.min(chunk, room - chunk);
       if (state.sizeBytes <= size || step < MARGIN_BYTES) return;
       // After a step has failed, a chunk is dissolved and the step is tried once more.

@@ -61,7 +61,8 @@ export function planCopies(wanted: WantedCopies, nodes: readonly Stored<Node>[],
   const suits = (name: string) => !wanted.suits || ask(wanted.suits, name) === true;
   // A worker that the volume's pod has left gets nothing that is written afterwards.
   const mayKeep = (home: string) => home !== self && ask(takesVolumeCopies, home) === true;
-  const [listed, partial] = [homes.filter(mayKeep), wanted.partial?.filter(mayKeep) ?? []];
+  const listed = homes.filter(mayKeep);
+  const partial = wanted.partial?.filter(mayKeep) ?? [];
   const fresh = listed.filter((home) => follows(home) && isReady(byName.get(home)));
   const surplus = fresh.filter((home) => !suits(home)).slice(0, Math.max(0, fresh.length - copies));
   const others = fresh.some(suits) ? listed.filter((home) => !surplus.includes(home)) : listed;

@@ -138,7 +138,8 @@ export class CopyRounds {
     const takenAtMs = clock.nowMs();
     for (const one of members) one.nextMs = nextRoundMs(began, settingsOf(one.object).syncMs);
     const plan = homes.plan(members);
-    const [isLast, awaited] = [leaving.length > 0, this.awaited(plan, members)];
+    const isLast = leaving.length > 0;
+    const awaited = this.awaited(plan, members);
     const targets = sender.free(members, leaving.length === members.length ? awaited : plan.targets);
     if (targets.length === 0 && (!isLast || awaited.length > 0)) {
       for (const one of members) {
@@ -255,7 +256,8 @@ export class CopyRounds {
         found.push({ volume, object, tracker, state, present, number });
       }
     }
-    const [[first], number] = [found, newestOf(found.map((one) => one.number))];
+    const [first] = found;
+    const number = newestOf(found.map((one) => one.number));
     if (!first || !number || found.length < members.length) return [];
     const parts = found.map((one) => ({ ...one, number }));
     await (parts.length > 1 ? snapshots.takeTogether(parts) : snapshots.take(first.volume, number));

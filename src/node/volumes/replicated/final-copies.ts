@@ -89,7 +89,8 @@ export class FinalCopies {
     for (const name of this.unsent.keys()) if (!volumes.get('', name)) this.unsent.delete(name);
     for (const name of this.deliveries.keys()) if (!returned.has(name)) this.deliveries.delete(name);
     for (const [volume, number] of returned) {
-      const [object, known] = [volumes.get('', volume), this.deliveries.get(volume)];
+      const object = volumes.get('', volume);
+      const known = this.deliveries.get(volume);
       if (object?.spec?.csi?.driver !== SKEIN_DRIVER || isBeingReclaimed(object)) this.deliveries.delete(volume);
       else if (known && compareNumbers(known.number, number) === 0) known.object = object;
       else {

@@ -57,7 +57,8 @@ export class LastCopies implements Service {
   async stop(): Promise<void> {
     const { clock, hasMajority, isRestarting, leases, log, nodes, volumes } = this.deps;
     const exposed = [...leases.holding()].flatMap(([volume, term]) => {
-      const [object, lease] = [volumes.get('', volume), leases.leaseOf(volume)];
+      const object = volumes.get('', volume);
+      const lease = leases.leaseOf(volume);
       const state = object && copyStateOf(object, lease, (node) => isReady(nodes.get('', node)));
       // Nobody takes over an unfenced volume.
       if (!state || !lease || isUnfenced(lease) || state.current.length + state.outdated.length === 0) return [];

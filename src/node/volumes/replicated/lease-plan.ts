@@ -383,7 +383,8 @@ export function releasedLease(
 
 /** The oldest snapshot that may replace the holder's failed pool. Undefined if no copy can have one. */
 export function abandonedAt(lease: Lease): SnapshotNumber | undefined {
-  const [least, head] = [leastOf(lease) ?? ANY, newestKnownOf(lease)];
+  const least = leastOf(lease) ?? ANY;
+  const head = newestKnownOf(lease);
   return head && isAtLeast(head, least) ? least : undefined;
 }
 

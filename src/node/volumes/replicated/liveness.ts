@@ -62,7 +62,8 @@ const SHARED_MS = 1_000;
  * The peer that has read for a worker challenges it during this part of its silence. The wait for its Leases is then
  * over by the time that its Node is not ready. A worker that has only turned to another peer answers once.
  */
-const [SILENT_FROM_MS, SILENT_UNTIL_MS] = [10_000, 20_000];
+const SILENT_FROM_MS = 10_000;
+const SILENT_UNTIL_MS = 20_000;
 const MAX_READS_PER_WORKER = 4;
 /** A node may have been rolled back to an earlier release since it was asked. */
 const ASK_AGAIN_MS = 60_000;

@@ -93,7 +93,8 @@ export class LocalReplica {
   /** No volume of the set is acquired meanwhile, so a failover finds all of its snapshots or none. */
   private async commit(set: SnapshotSet): Promise<void> {
     const { disk } = this.deps;
-    const [leases, snapshots] = [this.deps.leases(), await disk.snapshots()];
+    const leases = this.deps.leases();
+    const snapshots = await disk.snapshots();
     const staged = set.map(({ volume }) => ({ volume, ...this.stagedFor.get(volume) }));
     if (staged.some((one) => one.set !== setText(set))) throw new Refused('the rest of its set has not arrived');
     const known: (Member & { readonly lease: Lease | undefined })[] = [];
@@ -246,7 +247,8 @@ export class LocalReplica {
     const { disk } = this.deps;
     const newest = newestOf(await disk.list(volume));
     if (!newest || !lease) return undefined;
-    const [lineage, final] = [lineageOf(lease), finalSnapshotOf(lease)];
+    const lineage = lineageOf(lease);
+    const final = finalSnapshotOf(lease);
     if (lineage.length === 0) return final && compareNumbers(final, newest) === 0 ? newest : undefined;
     return descendsFrom(lineage, positionOf(await disk.lineageOf(volume), newest)) ? newest : undefined;
   }

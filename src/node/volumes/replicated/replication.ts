@@ -101,7 +101,8 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
       return { hasVolume: true, isCsi: true, isDevice: volume?.spec?.volumeMode === 'Block', snapshots: [] };
     // Snapshots first: an old volume leaves before a newer snapshot arrives, so the two are never seen together.
     const snapshots = await disk.list(name);
-    const [hasVolume, lineage] = [await disk.hasVolume(name), await disk.lineageOf(name)];
+    const hasVolume = await disk.hasVolume(name);
+    const lineage = await disk.lineageOf(name);
     const has = (other: string) =>
       other !== node && !isGone(other) && volume && reportsOf(volume).get(other)?.fault !== 'Missing';
     return {

@@ -117,7 +117,8 @@ export class Replicator implements Service {
    * what the volume had at this call.
    */
   copyNow(name: string): () => CopyState {
-    const [state, sinceMs] = [this.held.get(name), this.deps.clock.monotonicMs()];
+    const state = this.held.get(name);
+    const sinceMs = this.deps.clock.monotonicMs();
     if (state) state.nextMs = Math.min(state.nextMs, sinceMs);
     return () => this.copyState(name, sinceMs);
   }
@@ -221,14 +222,16 @@ export class Replicator implements Service {
 
   private refresh(): void {
     const { clock, leases, volumes } = this.deps;
-    const [holding, now] = [leases.holding(), clock.monotonicMs()];
+    const holding = leases.holding();
+    const now = clock.monotonicMs();
     for (const [name, { shownAs, group }] of this.held) {
       if (holding.has(name) && volumes.get('', name) && leases.groupOf(name).volumes.join() === group.join()) continue;
       this.held.delete(name);
       if (shownAs) this.lag.remove(shownAs);
     }
     for (const [volume, term] of holding) {
-      const [object, known] = [volumes.get('', volume), this.held.get(volume)];
+      const object = volumes.get('', volume);
+      const known = this.held.get(volume);
       // Data of a driver's is the driver's affair.
       if (object?.spec?.csi?.driver !== SKEIN_DRIVER) continue;
       if (known) Object.assign(known, { object, term });
@@ -331,7 +334,8 @@ export class Replicator implements Service {
 
   /** The volumes that pods join. Those that no pod uses stay together. */
   private partsOf(names: readonly string[], uses: Uses): Uses {
-    const [groupOf, used] = [joined(this.groupable(uses)), new Set(uses.flat())];
+    const groupOf = joined(this.groupable(uses));
+    const used = new Set(uses.flat());
     return [...groupBy(names, (one) => (used.has(one) ? groupOf(one).join() : '')).values()];
   }
 
@@ -343,7 +347,8 @@ export class Replicator implements Service {
   private report(state: Held): void {
     const { clock, isStalled, leases } = this.deps;
     const { volume, object, term, tracker, copied } = state;
-    const [now, { syncMs, isManual }] = [clock.monotonicMs(), settingsOf(object)];
+    const now = clock.monotonicMs();
+    const { syncMs, isManual } = settingsOf(object);
     if (leases.groupOf(volume).volumes.join() !== state.group.join()) return;
     const least = tracker.least(term, maxLossSecondsOf(object) * 1000, now);
     if (isManual || mayBeCutShort(this.deps, this.node, object)) leases.setMinSnapshot(volume, beyond(term));

@@ -177,7 +177,8 @@ export class Snapshots {
 
   /** Whether the volume, which nobody may be writing to, has exactly the files of a snapshot. */
   async equals(volume: string, number: SnapshotNumber): Promise<boolean> {
-    const [snapshot, present] = [await this.pathOf(volume, number), join(this.own, `${volume}@compared${NEW}`)];
+    const snapshot = await this.pathOf(volume, number);
+    const present = join(this.own, `${volume}@compared${NEW}`);
     if (await exists(present)) await this.delete(present);
     await writeBack(this.command, this.root);
     await this.subvolumes.take(join(this.root, 'volumes', volume), present);
@@ -203,7 +204,8 @@ export class Snapshots {
 
   /** Streams a point or a user's snapshot as its difference from a snapshot of its volume, which stays meanwhile. */
   async sendAgainst(named: Member, base: Member, signal?: AbortSignal): Promise<Readable> {
-    const [path, parent] = [await this.sendable(named), await this.pathOf(base.volume, base.number)];
+    const path = await this.sendable(named);
+    const parent = await this.pathOf(base.volume, base.number);
     this.bases.push(parent);
     return this.subvolumes.sendDifference(path, parent, signal, () => this.bases.splice(this.bases.indexOf(parent), 1));
   }

@@ -34,8 +34,10 @@ const MIB = 2 ** 20;
 export const quotaOfCopy = (volumeBytes: number): number => 2 * Math.ceil(volumeBytes) + 32 * MIB;
 /** A stream also carries names, and zeros for holes. */
 const maxLinkedBytes = (volumeBytes: number) => 4 * volumeBytes + 256 * MIB;
-/** Copies leave this share of the pool free, or this many bytes if that is less. */
-const [SPARED_SHARE, SPARED_BYTES] = [0.1, 2 ** 30];
+/** Copies leave this share of the pool free. */
+const SPARED_SHARE = 0.1;
+/** Takes the place of that share if it is less. */
+const SPARED_BYTES = 2 ** 30;
 /** Within a cluster, a copy of up to this size is tried even if it takes from that reserve. */
 const SMALL_BYTES = 4 * MIB;
 /** A stream waits for the pool to grow each time that this much has arrived. */

@@ -53,7 +53,8 @@ export class Subvolumes {
    */
   async differs(volume: string, snapshot: string): Promise<boolean> {
     return !(await this.idle.stillHolds(`${volume}\n${snapshot}`, async () => {
-      const [now, then] = [await this.show(volume), await this.show(snapshot)];
+      const now = await this.show(volume);
+      const then = await this.show(snapshot);
       const isOfVolume = now.has('UUID') && then.get('Parent UUID') === now.get('UUID');
       return isOfVolume && Number(now.get('Generation')) <= Number(then.get('Gen at creation'));
     }));

@@ -58,7 +58,8 @@ const accessIn = ({ namespace }: AdmissionAttributes, lookups: AdmissionLookups)
 function checkPod(attributes: AdmissionAttributes, lookups: AdmissionLookups): void {
   const policy = policyIn(attributes, lookups);
   if ([policy.enforce, policy.audit, policy.warn].every(({ level }) => level === 'privileged')) return;
-  const [pod, old] = [attributes.object as Pod, attributes.oldObject as Pod | undefined];
+  const pod = attributes.object as Pod;
+  const old = attributes.oldObject as Pod | undefined;
   if (!pod.spec || (old && !isSignificant(pod, old))) return;
   const subject = withoutAllowed(subjectOf(pod.metadata, pod.spec), accessIn(attributes, lookups));
   attributes.effects.annotate(`${ANNOTATION}enforce-policy`, describePolicy(policy.enforce));
