@@ -17,7 +17,7 @@ const textOf = (document: string) => readFileSync(join(ROOT, document), 'utf8');
 /** Code shows what links look like, but has none. */
 const withoutCode = (text: string) => text.replaceAll(/^```.*?^```$/gms, '').replaceAll(/`[^`\n]*`/g, '');
 const linksIn = (text: string) =>
-  [...withoutCode(text).matchAll(/\]\(([^)\s]+)\)/g)].map(([, target]) => target as string);
+  [...withoutCode(text).matchAll(/\]\(([^)\s]*)\)/g)].map(([, target]) => target as string);
 
 /** The anchors that GitHub gives to a document's headings. */
 function anchorsIn(text: string): Set<string> {
@@ -37,6 +37,7 @@ function anchorsIn(text: string): Set<string> {
 
 /** What is wrong with a link; undefined when it leads somewhere. */
 function brokenLink(document: string, target: string): string | undefined {
+  if (target === '') return `${document}: a link has no target`;
   if (/^(https?:|mailto:)/.test(target)) return undefined;
   const [path = '', anchor] = target.split('#');
   const file = path === '' ? join(ROOT, document) : resolve(ROOT, dirname(document), path);
