@@ -50,6 +50,11 @@ export type Offer = Occasion & { readonly source: Source };
 
 /** A command waits this long for the copies. They follow later if they need longer. */
 const COPY_WAIT_MS = 5_000;
+/**
+ * The same for a rewind and its point together, while the services are stopped. Small volumes are copied by then. For a
+ * large database the difference can be most of its files, because btrfs sends an extent whole if a part of it differs.
+ */
+const STOPPED_WAIT_MS = 3_000;
 /** Long enough for the Lease of a lost machine to run out. */
 const ACQUIRE_MS = 45_000;
 /** A pod's mounts outlast its object for a moment. */
@@ -115,9 +120,9 @@ export class Rewinder {
   }
 
   /** Sends the points of this time to the copies. Resolves with the volumes for which that takes too long. */
-  async secure(volumes: readonly string[], atMs: number): Promise<string[]> {
+  async secure(volumes: readonly string[], atMs: number, waitMs = COPY_WAIT_MS): Promise<string[]> {
     const { clock, copies, points, replicator } = this.deps;
-    const untilMs = clock.monotonicMs() + COPY_WAIT_MS;
+    const untilMs = clock.monotonicMs() + waitMs;
     const arrives = async (volume: string) => {
       const wanted = (await points.of(volume)).filter((one) => one.atMs === atMs);
       const state = replicator.copyNow(volume);
@@ -127,7 +132,7 @@ export class Rewinder {
         if (outcome !== 'early' || isLast) return outcome === 'done';
       }
     };
-    const arrived = await Promise.all(volumes.map((one) => orAfter(clock, arrives(one), false, COPY_WAIT_MS)));
+    const arrived = await Promise.all(volumes.map((one) => orAfter(clock, arrives(one), false, waitMs)));
     return volumes.filter((_, at) => !arrived[at]);
   }
 
@@ -180,12 +185,12 @@ export class Rewinder {
 
   private async untilCopied(volumes: readonly string[], atMs: number): Promise<string[]> {
     const { clock, replicator } = this.deps;
-    const untilMs = clock.monotonicMs() + COPY_WAIT_MS;
+    const untilMs = clock.monotonicMs() + STOPPED_WAIT_MS;
     const states = volumes.map((volume) => replicator.copyNow(volume));
     while (states.some((state) => state() === 'pending') && clock.monotonicMs() < untilMs) await clock.sleep(POLL_MS);
     for (const volume of volumes) this.checkHeld(volume, volumes);
     const copied = volumes.filter((_, at) => states[at]?.() === 'copied');
-    await this.secure(copied, atMs);
+    await this.secure(copied, atMs, Math.max(0, untilMs - clock.monotonicMs()));
     const hasCopies = (volume: string) => annotationOf(this.objectOf(volume), COPIES)?.includes(',');
     return volumes.filter((volume) => !copied.includes(volume) && hasCopies(volume));
   }
