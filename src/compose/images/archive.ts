@@ -35,7 +35,8 @@ export type KnownLayers = ReadonlyMap<string, Layer>;
 
 export class NoRoomError extends DeployError {}
 
-const invalid = (why: string) => new DeployError(`this is not an archive of one image, as docker save writes it: ${why}`);
+const invalid = (why: string) =>
+  new DeployError(`this is not an archive of one image, as docker save writes it: ${why}`);
 const isFull = (error: unknown) => ['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '');
 const isGzip = (head: Buffer) => head[0] === 0x1f && head[1] === 0x8b;
 const isZstd = (head: Buffer) => head.length >= 4 && head.readUInt32LE() === 0xfd2fb528;
