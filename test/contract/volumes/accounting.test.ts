@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { mkdtemp, open, readdir, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, open, readdir, rm, truncate, writeFile } from 'node:fs/promises';
 import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
@@ -13,6 +13,7 @@ import { poolUse } from '../../../src/node/volumes/account/server.js';
 import { CALM_MS, FIRST_PAUSE_MS, MAX_DEBT_MS } from '../../../src/node/volumes/pool/accounting-plan.js';
 import { Accounting } from '../../../src/node/volumes/pool/accounting.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
+import { ceilingOf } from '../../../src/node/volumes/pool/quota-plan.js';
 import { Subvolumes } from '../../../src/node/volumes/subvolumes/subvolumes.js';
 import { systemCommand as command } from '../../../src/platform/host/command.js';
 import { unmountBelow } from '../../../src/platform/host/mounts.js';
@@ -106,6 +107,20 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       await rows.close();
     }
     await assert.rejects(write('far-too-much', 96), FULL);
+  });
+
+  it('takes writes to a volume from a copy that has brought much overhead', async () => {
+    await pause();
+    await pool.resize('pv', 100 * MIB);
+    for (let file = 0; file < 16; file++) {
+      await write(`rows${file}`, 4);
+      await truncate(at(`rows${file}`), 8_192);
+    }
+    const { pool: btrfsPool } = await pool.btrfs();
+    await btrfsPool.restore('restored', MIB, at(''));
+    await pool.adjust('restored', MIB);
+    assert.ok(((await pool.use('restored')).overheadBytes ?? NaN) > ceilingOf(MIB));
+    await writeFile(at('../restored/more'), randomBytes(65_536), { flush: true });
   });
 
   it('does not charge twice for files that share their data', async () => {

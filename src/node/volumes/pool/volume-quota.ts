@@ -33,6 +33,8 @@ export class VolumeQuota {
   private sizeBytes: number | undefined;
   /** The limit that the volume had at first. A copy can bring more overhead than the ceiling allows. */
   private inheritedBytes: number | undefined;
+  /** The kernel did not count when the volume was made, so its first limit lacks that overhead. */
+  private beganUncounted = false;
   private firstLimit: number | undefined;
   private readonly turns = new KeyedMutex();
 
@@ -40,7 +42,8 @@ export class VolumeQuota {
 
   /** Limits a new subvolume without counting its files, which would delay a failover. */
   async begin(path: string, bytes: number): Promise<void> {
-    const { own } = await this.deps.extents.quotas(path);
+    const { own, isCounted } = await this.deps.extents.quotas(path);
+    this.beganUncounted = !isCounted;
     await this.deps.setLimit(own.id, firstLimitOf(this.setSize(bytes), own.referenced));
   }
 
@@ -56,7 +59,7 @@ export class VolumeQuota {
     return this.turns.take('', async () => {
       const found = await this.measure(path, signal);
       const { quotas, sizes, sizeBytes, usedBytes } = found;
-      this.inheritedBytes ??= quotas.own.limit;
+      this.inheritedBytes ??= this.beganUncounted ? firstLimitOf(sizeBytes, found.referencedBytes) : quotas.own.limit;
       const room = roomOf(found, Math.max(ceilingOf(sizeBytes), this.inheritedBytes), quotas.isCounted);
       const wantedBy = ({ id, referenced }: QuotaGroup) =>
         groupLimitOf(room, referenced, sizes.find((one) => one.id === id)?.referenced ?? 0);
