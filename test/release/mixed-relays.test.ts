@@ -87,4 +87,9 @@ describe('a server and two homes of two releases', function () {
     for (const host of [2, 3]) await restart(host, MAIN);
     await work();
   });
+
+  it('work together when the upgrade is complete', async () => {
+    await restart(SERVER, MAIN);
+    await work();
+  });
 });
