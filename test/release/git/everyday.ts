@@ -52,7 +52,9 @@ export function everyday(cluster: Cluster): void {
       '--status-token-file',
       server.file('token'),
     ]);
-    assert.doesNotMatch(added, /Warning/);
+    const warnings = added.split('\n').flatMap((line) => (line.includes('Warning') ? line.split(': ').slice(-1) : []));
+    const loopback = 'a port on 127.0.0.1 is open only on the machine that runs the pod';
+    assert.deepEqual(warnings, cluster.agents.length > 1 ? [loopback] : []);
     await git(['pause', 'diary']);
     assert.match(await byHand('up'), /No changes[^]*after skein git resume diary/);
     assert.match(await git(['ls']), /diary +main +- +Changed .*skein up has deployed web/);
