@@ -7,15 +7,17 @@ import { composeFile, IMAGE, PASSWORD, PATIENCE_MS, useGit, WEB } from './harnes
 describe('skein git', function () {
   this.timeout(2 * PATIENCE_MS);
   const buildah = useBuildah('git');
-  const cluster = useCluster(1, { runtime: 'docker', env: buildah.env, problems: [] });
+  const env = { ...buildah.env, SKEIN_INGRESS_HTTP_PORT: '8000' };
+  const cluster = useCluster(1, { runtime: 'docker', env, problems: [] });
   const { server, git, skein, ends, serves } = useGit(cluster);
 
   it('builds and deploys a repository, follows a push, and leaves the project running when it is removed', async () => {
     // The first build is the classic builder's, and the second Buildah's.
     await buildah.install('too old');
     const clone = await server.create('shop');
-    await clone.push({
-      'compose.yaml': composeFile({ web: { ...WEB, image: undefined, volumes: [], build: '.', ports: ['8080:80'] } }),
+    const routed = { ports: ['8080:80'], 'x-skein': { host: 'shop.example.com', tls: false } };
+    const first = await clone.push({
+      'compose.yaml': composeFile({ web: { ...WEB, image: undefined, volumes: [], build: '.', ...routed } }),
       Dockerfile: `FROM ${IMAGE}\nCOPY text /\nRUN [ $(date -r /text +%Y) != 1970 ] && grep shop.svc /etc/resolv.conf && tr a-z A-Z </text >/www/index.html\n`,
       text: 'one',
     });
@@ -25,6 +27,8 @@ describe('skein git', function () {
       /Step 3\/3[^]*Every push is now deployed/,
     );
     await serves(':8080', 'ONE');
+    assert.deepEqual((await ends('shop', first, 'Deployed')).urls, ['http://shop.example.com:8000/']);
+    await serves(':8000', 'ONE', '-H', 'Host: shop.example.com');
     await buildah.install('current');
     await ends('shop', await clone.push({ text: 'two' }), 'Deployed');
     assert.match(await git(['logs', 'shop']), /STEP 3\/3/);

@@ -33,11 +33,14 @@ function publishedAt({ metadata, spec, status }: Service, pods: readonly Pod[]):
   return [`${ports} at ${direct.join(', ')}${localhost}${more}`];
 }
 
-function addressesOf(
-  { name, urls, workload }: ServicePlan,
-  live: readonly KubeObject[],
-  allPods: readonly Pod[],
-): string[] {
+/** Where the project's Ingress serves a service. */
+export function urlsOf({ urls }: ServicePlan, live: readonly KubeObject[]): string[] {
+  const ingress = live.find(({ kind }) => kind === 'Ingress') as Ingress | undefined;
+  return urls.map((url) => withIngressPort(url, ingress));
+}
+
+function addressesOf(service: ServicePlan, live: readonly KubeObject[], allPods: readonly Pod[]): string[] {
+  const { name, workload } = service;
   const pods = allPods.filter(
     (pod) => serviceOf(pod) === objectName(name) && pod.status?.phase === 'Running' && !pod.metadata.deletionTimestamp,
   );
@@ -48,9 +51,8 @@ function addressesOf(
   const local = containersOf(workload)
     .flatMap(({ ports = [] }) => ports)
     .map(({ hostPort, protocol, hostIP }) => `${hostPort}/${protocol} at ${hostIP} on ${nodes || 'its machine'}`);
-  const ingress = live.find(({ kind }) => kind === 'Ingress') as Ingress | undefined;
-  const routed = urls.map((url) => withIngressPort(url, ingress));
-  return [...routed, ...services.flatMap((one) => publishedAt(one, pods)), ...local].map((text) => `${name}: ${text}`);
+  const published = services.flatMap((one) => publishedAt(one, pods));
+  return [...urlsOf(service, live), ...published, ...local].map((text) => `${name}: ${text}`);
 }
 
 function volumesOf({ claims }: Translation, live: readonly KubeObject[]): string[] {

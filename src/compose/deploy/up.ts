@@ -43,7 +43,7 @@ import { isClaim, isWorkload } from './project-client.js';
 import { deployedImages, isAbout, partOf, resolveImages, servicesNamed, type Images, type Source } from './resolve.js';
 import { isLeftOut, leftOutText, sharingTexts } from './restored-copy.js';
 import { refuseDuringRewind } from './rewind-record.js';
-import { summaryOf } from './summary.js';
+import { summaryOf, urlsOf } from './summary.js';
 import { planUpdate } from './update-plan.js';
 import { finishUndo, update, type Undo } from './update.js';
 import { recordVersion } from './versions.js';
@@ -277,21 +277,22 @@ export async function deploy(session: Session, source: Source, request: UpReques
   return whole;
 }
 
-export async function up(unlocked: Session, source: Source, request: UpRequest): Promise<void> {
+/** Resolves with the URLs of the services that it has brought up. */
+export async function up(unlocked: Session, source: Source, request: UpRequest): Promise<string[]> {
   // Nothing is created for files that cannot be deployed, not even the namespace.
   const first = await observe(unlocked.client);
   if (!request.importer) refuseUnfinished(first.claims);
   const draft = source.translate(first);
   if (request.isDryRun) {
     await deploy(unlocked, source, request, first, { ...deployedImages(draft, first.existing), isDryRun: true });
-    return;
+    return [];
   }
   const chosen = partOf(draft, chosenIn(draft, request, first));
   const missing = await missingClaims(unlocked.client, chosen);
   refuse([...unmetNeeds(chosen, first), ...missing.map((name) => missingClaimText(name, unlocked.client.namespace))]);
   await request.importer?.(unlocked).prepare(draft);
   if (!(await unlocked.client.hasNamespace())) await unlocked.client.createNamespace();
-  await withLock(unlocked, 'up', async (session) => {
+  return withLock(unlocked, 'up', async (session) => {
     const { client, report } = session;
     const observed = await observeSettled(session);
     if (!request.importer) refuseUnfinished(observed.claims);
@@ -320,6 +321,7 @@ export async function up(unlocked: Session, source: Source, request: UpRequest):
     for (const line of summaryOf(part, live, await client.pods(), observed))
       report.progress(`    ${printable(line)}\n`);
     for (const line of openPortWarnings((await client.nodes()) ?? [], client.namespace)) report.warning(line);
+    return part.services.flatMap((service) => urlsOf(service, live));
   });
 }
 

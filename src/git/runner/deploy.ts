@@ -151,10 +151,10 @@ class Attempt {
     const approve = async (found: readonly DataWarning[]) =>
       previews ? undefined : this.approve([...found, ...closing]);
     const request = { services: [], deps: true, recreate: 'changed', undo: 'if-safe', removeOrphans: true } as const;
-    await up(session, source, { ...request, warnings, approve, resumes });
+    const urls = await up(session, source, { ...request, warnings, approve, resumes });
     return {
       result: 'Deployed',
-      urls: draft.services.flatMap(({ urls }) => urls.map(this.log.mask)).slice(0, 5),
+      urls: urls.slice(0, 5).map(this.log.mask),
       pulls: draft.services.some(({ images }) => images.some(({ pull }) => pull === 'always')),
       left: servicesLeftBy(digest, await workloadsOf(this.run, this.target)),
     };
