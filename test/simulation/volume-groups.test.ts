@@ -91,6 +91,35 @@ describe('the record of a group of volumes', function () {
     });
   }
 
+  async function assertCopiesFollow(): Promise<void> {
+    const last = world.volumeNames.map((name) => [name, a.imageOf(name).volume as Content] as const);
+    await until('the copies follow', () => last.every(([name, content]) => b.imageOf(name).has(content)));
+    assert.equal(world.writer?.name, 'a');
+  }
+
+  it('goes on with its copies after a merge that was cut off at its first write', async () => {
+    await found();
+    world.uses = [['data'], ['wal']];
+    await until('it is split', () => members() === 'wal');
+    await world.clock.run(15_000);
+    const term = termOf(world.ownLeaseOf('data'));
+    world.uses = undefined;
+    await until('the merge begins', () => termOf(world.ownLeaseOf('data')) > term);
+    a.isCutOff = true;
+    world.uses = [['data'], ['wal']];
+    await world.clock.run(3_500);
+    a.isCutOff = false;
+    await world.clock.run(15_000);
+    await assertCopiesFollow();
+  });
+
+  it('goes on with its copies after a user has raised its term', async () => {
+    await found();
+    await annotate('data', {}, { leaseTransitions: termOf(world.ownLeaseOf('data')) + 1 });
+    await world.clock.run(15_000);
+    await assertCopiesFollow();
+  });
+
   it('admits a volume only once that is made from its copy, so that the others keep their writes', async () => {
     await found();
     world.uses = [['data'], ['wal']];

@@ -28,7 +28,7 @@ import {
   type Local,
 } from './lease-plan.js';
 import type { LeaseWriter } from './lease-writer.js';
-import { continued, withHead, type Lineage } from './lineage.js';
+import { continued, laterOf, withHead, type Lineage } from './lineage.js';
 import type { Liveness } from './liveness.js';
 import { compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';
 import { TenureTracker } from './tenure-tracker.js';
@@ -75,6 +75,7 @@ export class HeldLease {
   private floor: SnapshotNumber | undefined;
   private readonly tenure: TenureTracker;
   private readonly fence: LeaseFence;
+  /** Unless empty, it ends in the term of the next write. No snapshot can be recorded otherwise. */
   private lineage: Lineage;
   private wantedTerm = 0;
   /** The term whose lineage is on the disk. */
@@ -375,7 +376,7 @@ export class HeldLease {
     const volume = this.group.name;
     if (this.tenure.hasEnded) return;
     const term = Math.max(this.term, this.wantedTerm);
-    if (term > this.term && this.lineage.at(-1)?.term !== term)
+    if (term > (this.lineage.at(-1)?.term ?? this.term))
       this.lineage = lineageFrom(await local(volume), term, termId());
     const { isUnfenced } = this.terms();
     if (!isUnfenced) await this.armGuard();
@@ -394,6 +395,8 @@ export class HeldLease {
     // A write that changed the group has taken effect late. The new group is adopted instead.
     if (!isSameGroup(this.group, group)) return this.armGuard().then(() => this.close());
     this.group = group;
+    // The Lease may have been adopted from a cache that lacked this boot's last write, such as the first of a merge.
+    this.lineage = laterOf(this.lineage, lineageOf(lease));
     if (isChallenged(lease)) this.tenure.challenged();
     // The version changes in a partition, and frozen writers should not wait for the next check.
     if ((this.tenure.state === 'frozen' || isChallenged(lease)) && mayRepeat) await this.renew(false);

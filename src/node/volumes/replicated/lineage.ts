@@ -7,7 +7,7 @@
  * snapshot yet. So 1.4 is an ancestor, and 1.6 is not. The random id tells terms of one number apart, which a Lease
  * that was deleted or restored from a backup can produce.
  */
-import { numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
+import { compareNumbers, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
 export interface Term extends SnapshotNumber {
   /** Empty if it is not known, as for snapshots of releases without lineages. It then matches any id. */
@@ -43,6 +43,13 @@ export function headOf(lineage: Lineage): SnapshotNumber | undefined {
 /** The lineage with `count` as the last snapshot of its current term. */
 export const withHead = (lineage: Lineage, count: number): Lineage =>
   lineage.map((one, at) => (at === lineage.length - 1 ? { ...one, count } : one));
+
+/** Of two states of one writer's lineage, the one that has come further. */
+export function laterOf(one: Lineage, other: Lineage): Lineage {
+  const last = one.at(-1);
+  const otherLast = other.at(-1);
+  return otherLast && (!last || compareNumbers(otherLast, last) > 0) ? other : one;
+}
 
 /** A snapshot of a disk, with the id that the disk's lineage has for its term. */
 export const positionOf = (onDisk: Lineage, { term, count }: SnapshotNumber): Term => ({
