@@ -8,10 +8,11 @@ import { runDataHistory, runRoleHistory, runTombstoneHistory, runWorkerHistory }
 import { History } from '../simulation/federation/history.js';
 import { wholeStage } from '../simulation/federation/whole-stage.js';
 import { EXCLUSIVE, within, World } from '../simulation/federation/world.js';
-import { runVolumeHistory } from '../simulation/volume-history.js';
+import { runRegroupingHistory, runVolumeHistory } from '../simulation/volume-history.js';
 
 const SUITES = [
   { name: 'volume history ', run: runVolumeHistory, seeds: [11512, 15138, 17589, 24022, 29339, 32161, 33777, 5925020] },
+  { name: 'regrouping history ', run: runRegroupingHistory, seeds: [505, 971, 973] },
   { name: 'data history ', run: runDataHistory, seeds: [344133, 28470466, 28470789, 31505026, 31505533] },
   { name: 'data history w', run: runWorkerHistory, seeds: [5924649, 5924696, 16075148] },
   { name: 'data history r', run: runRoleHistory, seeds: [16075085, 28470009, 28470017] },
@@ -21,6 +22,8 @@ const SUITES = [
 
 /** The one problem that each of these histories still has. test/README.md describes them. */
 const KNOWN_ISSUES: Record<string, RegExp> = {
+  'regrouping history 971': /^at \d+ s: the volume did not recover; last Event: VolumeDataMissing$/,
+  'regrouping history 973': /^at \d+ s: a was fenced although no majority can exist without it$/,
   'data history w5924649': /^reclaimed: \S+ of persistentvolumeclaims\/blog\/files on w0, which nobody deleted .*$/,
   'data history w5924696': /^(?:listed: \S+ on w0 is in use, but in the trash list .*\n?){2}$/,
   'data history d5924769': /^password: the volume of plain was initialized with another$/,
