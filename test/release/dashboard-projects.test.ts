@@ -8,6 +8,7 @@ import { assertAccessible, Browser, chromiumProgram } from '../e2e/harness/brows
 import { useCluster } from '../e2e/harness/cluster.js';
 import { must } from '../e2e/harness/command.js';
 import { useProject } from '../e2e/harness/compose.js';
+import { dump } from '../e2e/harness/report.js';
 import { eachGoesOn } from '../e2e/harness/steps.js';
 
 const PATIENCE_MS = 120_000;
@@ -64,6 +65,9 @@ describe("a project's page", function () {
     page.setDefaultTimeout(PATIENCE_MS);
     await page.goto((await cli('ui', '--no-open')).trim());
     await page.getByRole('link', { name: 'my_blog', exact: true }).click();
+  });
+  afterEach('show the page of a failure', async function () {
+    if (this.currentTest?.state === 'failed') dump([await page.locator('body').innerText(), ...errors].join('\n'));
   });
   after(async () => {
     await browser?.close();
