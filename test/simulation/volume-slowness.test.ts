@@ -71,18 +71,21 @@ describe('a replicated volume on cheap machines', function () {
       await until('the pod runs at the copy', () => world.writer === b);
     });
 
-    it('does not take a copy for younger after a crash of the agent', async () => {
-      await found();
-      a.uplinkMs = 600_000;
-      await world.clock.run(45_000);
-      a.killAgent();
-      a.startAgent();
-      await world.clock.run(40_000);
-      assert.equal(world.writer, a);
-      a.isCutOff = true;
-      await world.clock.run(120_000);
-      assert.equal(world.tally.has('failover'), false);
-    });
+    for (const stepMs of [0, 60_000, -60_000]) {
+      it(`does not take a copy for younger after a crash of the agent, with a clock step of ${stepMs} ms`, async () => {
+        await found();
+        a.uplinkMs = 600_000;
+        await world.clock.run(45_000);
+        const skewMs = (a.agent?.clock.nowMs() ?? NaN) - world.clock.nowMs();
+        a.killAgent();
+        a.startAgent(skewMs + stepMs);
+        await world.clock.run(40_000);
+        assert.equal(world.writer, a);
+        a.isCutOff = true;
+        await world.clock.run(120_000);
+        assert.equal(world.tally.has('failover'), false);
+      });
+    }
 
     it('completes a copy that takes seven hours', async () => {
       await found();

@@ -176,11 +176,12 @@ export class VolumeMachine {
     if (this.agent === agent) this.killAgent();
   }
 
-  startAgent(): void {
+  /** Each agent has another wall clock, which is off by up to 100 s unless `skewMs` is given. */
+  startAgent(skewMs?: number): void {
     if (this.agent || !this.isOn) return;
     const { world, image } = this;
     const { random } = world;
-    const clock = world.clock.skewed(random.int(200_000) - 100_000);
+    const clock = world.clock.skewed(skewMs ?? random.int(200_000) - 100_000);
     const base = { clock, random, log: world.logOf(this), metrics: noMetrics, client: this.connect(clock) };
     const nodes = new Informer(base, NODES);
     const volumes = new Informer(base, PERSISTENTVOLUMES);

@@ -254,7 +254,8 @@ export class Replicator implements Service {
     const lease = this.deps.leases.leaseOf(volume);
     if (isUnchanged(lease)) return 0;
     const nowMs = this.deps.clock.nowMs();
-    return Math.max(0, ...[...copiedAtOf(lease).values()].map((atMs) => nowMs - atMs));
+    // A time in the future shows that the clock was set back, and so says nothing about the age.
+    return Math.max(0, ...[...copiedAtOf(lease).values()].map((atMs) => (atMs > nowMs ? Infinity : nowMs - atMs)));
   }
 
   /** A group outlives its pod until a round has copied that pod's last writes. */
