@@ -1,12 +1,14 @@
 /**
  * Forgets UDP flows that the kernel would go on sending to endpoints that are gone, or to nowhere: TCP ends by itself,
- * UDP has no end. Needs the `conntrack` program; without it such flows last until they time out, which is logged once.
+ * UDP has no end. Also forgets flows that began before their rules. Needs the `conntrack` program; without it such
+ * flows last until they time out, which is logged once.
  */
 import type { FaultReporter } from '../../api/problems/node-faults.js';
 import { runOrThrow, type Command } from '../../platform/host/command.js';
 import type { IpAddress } from '../../base/ip-address.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { Ledger, type Budget } from '../../api/skein/namespace-budget.js';
+import { earlyFlows, protocolsWithNewAddresses, type TrackedProtocol } from './early-flows.js';
 import { serviceKeyOfPort, type EndpointState, type HostPortState, type ServicePortState } from './model.js';
 
 /** What flows may lead to. */
@@ -17,25 +19,35 @@ export interface FlowTargets {
 
 type Argument = `--${string}` | IpAddress | number;
 
+/** TCP entries are deleted only while they wait for their first answer. */
+const SELECTORS = { TCP: ['-p', 'tcp', '--state', 'SYN_SENT'], UDP: ['-p', 'udp'] } as const;
+
 /** Endpoints are selected by `--reply-src`: conntrack 1.4.7 ignores an IPv6 address after `--dst-nat`. */
-const forget = (...args: Argument[]): string[] => ['-D', '-p', 'udp', ...args.map(String)];
+const forget = (protocol: TrackedProtocol, ...args: Argument[]): string[] => [
+  '-D',
+  ...SELECTORS[protocol],
+  ...args.map(String),
+];
 
 /**
  * The limit per Service or pod and sync: each call starts a process, and the next change of any Service waits for them.
  * Further flows time out.
  */
 const MAX_CALLS = 256;
-const CALL_BUDGET: Budget = { name: 'deletions of UDP flows', limit: 1_024 };
+const CALL_BUDGET: Budget = { name: 'deletions of flows', limit: 1_024 };
 
 /** Collects calls. The returned function is false once the owner, or its namespace, has used up its share. */
-function collector(calls: string[][]): (owner: string, ...args: Argument[]) => boolean {
+function collector(
+  calls: string[][],
+  protocol: TrackedProtocol = 'UDP',
+): (owner: string, ...args: Argument[]) => boolean {
   const counts = new Map<string, number>();
   const ledger = new Ledger(CALL_BUDGET);
   return (owner, ...args) => {
     const count = (counts.get(owner) ?? 0) + 1;
     counts.set(owner, count);
     const fits = count <= MAX_CALLS && ledger.charge(owner.slice(0, owner.indexOf('/')), 1);
-    if (fits) calls.push(forget(...args));
+    if (fits) calls.push(forget(protocol, ...args));
     return fits;
   };
 }
@@ -43,7 +55,7 @@ function collector(calls: string[][]): (owner: string, ...args: Argument[]) => b
 /** Arguments of the `conntrack -D` calls for a change. Pure. */
 export function staleFlows(before: FlowTargets | undefined, after: FlowTargets): string[][] {
   // Earlier changes are unknown, so all translated flows start over under the current rules.
-  if (!before) return [forget('--dst-nat'), ...staleHostPorts([], after.hostPorts)];
+  if (!before) return [forget('UDP', '--dst-nat'), ...staleHostPorts([], after.hostPorts)];
   return [...staleServices(before.ports, after.ports), ...staleHostPorts(before.hostPorts, after.hostPorts)];
 }
 
@@ -113,6 +125,17 @@ function staleServices(
   return calls;
 }
 
+/** Arguments of the `conntrack -D` calls for the flows in a listing that began before their rules. Pure. */
+export function untranslatedFlows(listing: string, protocol: TrackedProtocol, { ports }: FlowTargets): string[][] {
+  const calls: string[][] = [];
+  const add = collector(calls, protocol);
+  for (const { service, address, port } of earlyFlows(listing, protocol, ports)) {
+    const original: Argument[] = ['--orig-dst', address, '--orig-port-dst', port];
+    add(serviceKeyOfPort(service), ...original, '--reply-src', address, '--reply-port-src', port);
+  }
+  return calls;
+}
+
 /**
  * The timeouts in seconds. A connection that is half closed for longer than `close_wait` would lose its translation.
  */
@@ -166,25 +189,34 @@ export class ConntrackCleaner {
     private readonly faults?: FaultReporter,
   ) {}
 
-  /** `before` is undefined when it is not known. */
-  async clean(before: FlowTargets | undefined, after: FlowTargets): Promise<void> {
+  /**
+   * @param before is undefined when it is not known.
+   * @param wereRulesMissing whether the rules of `before` were out of force for a while.
+   */
+  async clean(before: FlowTargets | undefined, after: FlowTargets, wereRulesMissing: boolean): Promise<void> {
     if (!this.available) return;
-    for (const args of staleFlows(before, after)) {
-      try {
-        const { code, stderr } = await this.command.run(
-          'conntrack',
-          this.family === 'ipv6' ? ['-f', 'ipv6', ...args] : args,
-        );
-        if (code === 127 || /failed to execute/.test(stderr)) throw new Error(stderr.trim());
-        // Code 1 with "0 flow entries" only means that there was nothing to delete.
-      } catch (error) {
-        this.available = false;
-        this.faults?.set('ConntrackUnavailable', errorText(error));
-        this.log.warn('UDP flows to removed endpoints last until they time out: `conntrack` cannot be run', {
-          error: errorText(error),
-        });
-        return;
+    try {
+      for (const args of staleFlows(before, after)) await this.run(args);
+      const served = before && !wereRulesMissing ? before.ports : new Map<string, ServicePortState>();
+      // One listing costs less than a deletion for each Service, and mostly shows that none is needed.
+      for (const protocol of protocolsWithNewAddresses(served, after.ports)) {
+        const listing = await this.run(['-L', ...SELECTORS[protocol]]);
+        for (const args of untranslatedFlows(listing, protocol, after)) await this.run(args);
       }
+    } catch (error) {
+      this.available = false;
+      this.faults?.set('ConntrackUnavailable', errorText(error));
+      this.log.warn('UDP flows to removed endpoints last until they time out: `conntrack` cannot be run', {
+        error: errorText(error),
+      });
     }
+  }
+
+  private async run(args: readonly string[]): Promise<string> {
+    const family = this.family === 'ipv6' ? ['-f', 'ipv6'] : [];
+    const { code, stdout, stderr } = await this.command.run('conntrack', [...family, ...args]);
+    // Code 1 with "0 flow entries" only means that there was nothing to delete.
+    if (code === 127 || /failed to execute/.test(stderr)) throw new Error(stderr.trim());
+    return stdout;
   }
 }

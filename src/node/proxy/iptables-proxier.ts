@@ -84,6 +84,12 @@ const RESTORE_TIMEOUT_MS = 300_000;
 const CALL_LENGTH = 256 * 1024;
 const RESTORE = ['--noflush', '-w', '5'];
 
+interface Rewrite {
+  readonly parts: readonly Iterable<string>[];
+  /** Packets have not reached our chains. */
+  readonly wereMissing: boolean;
+}
+
 export class IptablesProxier implements Proxier {
   private written: Rules | undefined;
   /** What flows may lead to by the rules that were written last, also when others may have changed them since. */
@@ -129,7 +135,10 @@ export class IptablesProxier implements Proxier {
     const rules = await paced(clock, ruleSteps(state, this.options, before));
     this.written = undefined;
     const changes = before ? partialTransactions(before, rules) : [];
-    await this.restore(partial ? [changes] : await this.everything(rules, changes));
+    const { parts, wereMissing } = partial
+      ? { parts: [changes], wereMissing: false }
+      : await this.everything(rules, changes);
+    await this.restore(parts);
     const { targets } = this;
     // The first rules load the conntrack module.
     if (!targets && !this.options.ipv6) {
@@ -138,7 +147,7 @@ export class IptablesProxier implements Proxier {
     }
     this.targets = { ports: rules.ports, hostPorts: state.hostPorts };
     this.written = rules;
-    await this.conntrack.clean(targets, this.targets);
+    await this.conntrack.clean(targets, this.targets, wereMissing);
     metrics
       .histogram('skein_proxy_sync_seconds', 'Duration of writing the proxy rules', { labelNames: ['partial'] })
       .observe((clock.monotonicMs() - began) / 1000, { partial: String(partial) });
@@ -205,7 +214,7 @@ export class IptablesProxier implements Proxier {
    * Returns all rules, with missing jumps prepended and unused chains deleted. The changes come before them, in the
    * order that leaves no gap, unless others removed what they build on.
    */
-  private async everything(rules: Rules, changes: Iterable<string>): Promise<Iterable<string>[]> {
+  private async everything(rules: Rules, changes: Iterable<string>): Promise<Rewrite> {
     const { command } = this.deps;
     if (this.options.localhostNodePorts && !this.options.ipv6) {
       await runOrThrow(command, 'sysctl', ['-qw', 'net/ipv4/conf/all/route_localnet=1']);
@@ -232,6 +241,7 @@ export class IptablesProxier implements Proxier {
       const lines = missing.reverse().map(({ chain, rule }) => `-I ${chain} 1 ${rule}`);
       jumps.push([`*${table}`, ...lines, 'COMMIT', ''].join('\n'));
     }
-    return [isWhole ? changes : [], fullTransactions(rules, ours), jumps];
+    const parts = [isWhole ? changes : [], fullTransactions(rules, ours), jumps];
+    return { parts, wereMissing: !isWhole || jumps.length > 0 };
   }
 }
