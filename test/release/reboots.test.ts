@@ -116,7 +116,7 @@ describe('three machines that reboot in turn', function () {
   it('raise no alert, and neither does a rolling update, but a failed reboot does', async () => {
     assert.deepEqual(alerts(), []);
     // `touch` fails on a link into a missing directory.
-    await symlink('/nonexistent/file', fileOf(cluster, 2, 'reboot'));
+    await symlink('/proc/missing/file', fileOf(cluster, 2, 'reboot'));
     const { code, stderr } = await skein(cluster, ['reboot', 'h2', '--yes']);
     await rm(fileOf(cluster, 2, 'reboot'));
     assert.equal(code, 1, stderr);

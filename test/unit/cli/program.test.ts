@@ -222,7 +222,7 @@ Options:
     const failures: [string, RegExp][] = [
       [
         'get pods',
-        /^error: no cluster to talk to: there is neither \/nonexistent\/admin\.kubeconfig nor \/nonexistent\/\.kube\/config; .*$/,
+        /^error: no cluster to talk to: there is neither \/nonexistent\/admin\.kubeconfig nor \/\S+\/skein-home-\w+\/\.kube\/config; .*$/,
       ],
       [
         'status --data-dir /none',
