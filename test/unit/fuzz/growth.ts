@@ -21,13 +21,15 @@ const NOISE_MS = 60;
 
 /**
  * Why the work grows faster than its input, if it does. `prepare` makes the input of a size, which is not measured, and returns the
- * work. A suspicion is confirmed twice, because noise adds time and never takes any away.
+ * work. Noise adds time and never takes any away. So a suspicion is confirmed twice, and the small size is always run
+ * several times: one slow run of it would raise the bound.
  */
 export async function excessGrowth(
   size: number,
   prepare: (size: number) => Work | Promise<Work>,
 ): Promise<string | undefined> {
-  let [small, large] = [Infinity, Infinity];
+  let small = await cpuMsOf(await prepare(size));
+  let large = Infinity;
   for (let attempt = 0; attempt < 3; attempt++) {
     small = Math.min(small, await cpuMsOf(await prepare(size)));
     large = Math.min(large, await cpuMsOf(await prepare(size * 10)));
