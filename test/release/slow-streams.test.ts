@@ -85,6 +85,11 @@ describe('streams with a slow reader', function () {
     const overrides = JSON.stringify({ spec: { nodeName: 'h1', terminationGracePeriodSeconds: 0 } });
     await cluster.kubectlMust(2, ['run', 'slow', '--image=busybox:1.36', `--overrides=${overrides}`, ...command]);
     await cluster.kubectlMust(2, ['wait', 'pod/slow', '--for=condition=Ready', '--timeout=90s'], { timeoutMs: 99_000 });
+    await eventually('the pod has written its log', 60_000, async () => {
+      const { child, ended } = start(VERSIONS[0] as string, 'logs', 'slow');
+      const [bytes] = await Promise.all([countSlowly(child.stdout, Infinity), ended]);
+      return bytes === LOG_BYTES;
+    });
     const cases = VERSIONS.flatMap((version, at) =>
       Object.entries({
         'exec of 2 MB': exec(version, 2_000_000),
