@@ -9,6 +9,13 @@ const LOOP_CTL_ADD = 0x4c80;
 const LOOP_CTL_REMOVE = 0x4c81;
 const CONTROL = "import fcntl, os, sys; fcntl.ioctl(os.open('/dev/loop-control', os.O_RDWR), *map(int, sys.argv[1:]))";
 
+/** What can keep a loop device: a mount in any namespace, or a process that waits in the kernel. */
+function holdersOf(dataDir: string): string {
+  const script =
+    'losetup -l | grep -F "$0"; grep -sF "$0" /proc/[0-9]*/mountinfo; ps -eo stat,pid,wchan:32,args | grep ^D';
+  return spawnSync('sh', ['-c', script, dataDir], { encoding: 'utf8' }).stdout;
+}
+
 /** A device that a pool has used before has discards turned off for good, so this makes a new one. */
 export function mountOnNewLoop(dataDir: string): () => Promise<void> {
   let number = 2_000 + (process.pid % 100_000);
@@ -24,7 +31,9 @@ export function mountOnNewLoop(dataDir: string): () => Promise<void> {
   execFileSync('losetup', ['--detach', device]);
   return async () => {
     // The device stays if another process has been given it meanwhile.
-    await eventually(`${device} is released`, 20_000, () => !execFileSync('losetup', ['-l']).includes(dataDir));
+    await eventually(`${device} is released`, 20_000, () => !execFileSync('losetup', ['-l']).includes(dataDir), {
+      describe: () => holdersOf(dataDir),
+    });
     spawnSync('python3', ['-c', CONTROL, String(LOOP_CTL_REMOVE), String(number)]);
     if (needsNode) rmSync(device);
   };
