@@ -109,6 +109,8 @@ describe('devices', function () {
       must('get', 'events', '--field-selector=involvedObject.name=sandboxed,reason=FailedCreatePodSandBox');
     await eventually('the sandbox is refused', 60_000, async () => (await events()).includes('missing'));
     assert.equal((await get('sandboxed')).status?.phase, 'Pending');
+    // After half a minute, `skein status` would list it as a problem.
+    await must('delete', 'pod', 'sandboxed');
   });
 
   it('stay with their pods while the agent restarts, and are given back afterwards', async () => {
