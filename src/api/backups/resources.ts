@@ -32,6 +32,7 @@ export const BACKUP_ANNOTATION = {
   skip: `${BACKUP_GROUP}/skip`,
   /** On a pod. */
   hostPaths: `${BACKUP_GROUP}/host-paths`,
+  skipHostPaths: `${BACKUP_GROUP}/skip-host-paths`,
   command: `${BACKUP_GROUP}/command`,
   container: `${BACKUP_GROUP}/container`,
   timeoutSeconds: `${BACKUP_GROUP}/timeout-seconds`,
