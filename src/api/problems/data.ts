@@ -13,7 +13,7 @@ import { SALVAGE_NOTE } from '../skein/salvage.js';
 import { SET_ASIDE_NOTE } from '../skein/set-aside.js';
 import { COPY_TOO_SLOW, writeLeaseName } from '../storage/claims.js';
 import { copyStateOf } from '../storage/current-copies.js';
-import { MAX_LOSS_ANNOTATION, maxLossSecondsOf } from '../storage/max-loss.js';
+import { claimSourceOf, MAX_LOSS_ANNOTATION, maxLossSecondsOf } from '../storage/max-loss.js';
 import type { Stored } from '../object.js';
 import type { PersistentVolume } from '../types/core-v1.js';
 import { oneLine, someOf } from './text.js';
@@ -24,14 +24,14 @@ const COPY_MS = 5 * MINUTE_MS;
 /** A backup that runs for longer is overdue. */
 const BACKUP_MS = 24 * 60 * MINUTE_MS;
 
-/** @param message of the claim's condition. */
-function slowCopyProblem(volume: Stored<PersistentVolume>, message: string, writer: string): Problem {
+/**
+ * @param seconds the loss that its owner accepts.
+ * @param message of the claim's condition.
+ */
+function slowCopyProblem(volume: Stored<PersistentVolume>, seconds: number, message: string, writer: string): Problem {
   const { namespace = '', name = '' } = volume.spec?.claimRef ?? {};
-  const seconds = maxLossSecondsOf(volume);
-  const isManual = volume.spec?.csi?.volumeAttributes?.['failover'] === 'manual';
-  const effect = isManual
-    ? ''
-    : ` If ${writer} fails while more than ${seconds} s would be lost, the pod waits for it.`;
+  const effect =
+    seconds === 0 ? '' : ` If ${writer} fails while more than ${seconds} s would be lost, the pod waits for it.`;
   const allow = `kubectl annotate --overwrite pv ${volume.metadata.name} ${MAX_LOSS_ANNOTATION}=${10 * seconds}`;
   return problem({
     rule: 'VolumeCopyTooSlow',
@@ -39,7 +39,7 @@ function slowCopyProblem(volume: Stored<PersistentVolume>, message: string, writ
     severity: 'warning',
     summary: 'is written faster than it is copied',
     cause: `The link or a disk is too slow for its writes: it is ${oneLine(message, 160)}.${effect}`,
-    remedy: `After an import, wait. Otherwise write less, use a faster link or disk, or accept a larger loss: \`${allow}\`.`,
+    remedy: `After an import, wait. Otherwise write less, ${seconds === 0 ? 'or use a faster link or disk' : `use a faster link or disk, or accept a larger loss: \`${allow}\``}.`,
     afterMs: COPY_MS,
     dependsOn: [[writer]],
   });
@@ -50,6 +50,7 @@ export function copyProblems({ list, missing }: World): Problem[] {
   const onlyMachine = nodes.length === 1 && missing.every(({ witness }) => witness) ? nodes[0] : undefined;
   const leases = new Map(list(LEASES, 'kube-system').map((lease) => [lease.metadata.name, lease]));
   const ready = new Set(nodes.flatMap((node) => (isReady(node) ? [node.metadata.name] : [])));
+  const claims = claimSourceOf(list(PERSISTENTVOLUMECLAIMS));
   const slow = new Map(
     list(PERSISTENTVOLUMECLAIMS).flatMap(({ metadata, status }) => {
       const condition = status?.conditions?.find(({ reason }) => reason === COPY_TOO_SLOW);
@@ -61,7 +62,7 @@ export function copyProblems({ list, missing }: World): Problem[] {
     const state = copyStateOf(volume, lease, (node) => ready.has(node));
     const lag = slow.get(volume.spec?.claimRef?.uid ?? '');
     if (lag !== undefined && state?.isHeld && ready.has(state.writer))
-      return slowCopyProblem(volume, lag, state.writer);
+      return slowCopyProblem(volume, maxLossSecondsOf(volume, claims), lag, state.writer);
     if (!state?.isReplicated || state.current.length > 0 || volume.status?.phase !== 'Bound') return [];
     // A cluster of one machine has no place for a copy, so nothing has failed.
     if (state.writer === onlyMachine?.metadata.name) return [];

@@ -11,7 +11,7 @@ import { anonymousClaimName, anonymousDirectory, containerDataPrefix } from '../
 import { trashIdOf, trashSource } from '../../api/storage/trash.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { printable } from '../../base/printable.js';
-import { DEFAULT_STORAGE_CLASS } from '../translate/claims.js';
+import { DEFAULT_STORAGE_CLASS, REPLICATED_STORAGE_CLASSES } from '../translate/claims.js';
 import { IMAGE_VOLUMES_ANNOTATION, parseNote } from '../translate/names.js';
 import type { Translation } from '../translate/translate.js';
 import { containersOf, serviceOf } from './changes.js';
@@ -123,7 +123,9 @@ export async function restoreClaim(
   if (!entry) return void (live ?? (await client.apply(wanted)));
   if (live && trashIdOf(live) !== entry.id) return;
   const { storageClass = '', capacity = '' } = entry.claim ?? {};
-  const storageClassName = wanted.spec?.storageClassName === DEFAULT_STORAGE_CLASS ? storageClass : 'skein-local';
+  const storageClassName = REPLICATED_STORAGE_CLASSES.has(wanted.spec?.storageClassName ?? '')
+    ? storageClass
+    : 'skein-local';
   const spec = {
     ...wanted.spec,
     storageClassName,

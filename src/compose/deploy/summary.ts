@@ -1,10 +1,11 @@
 /** What `up` prints about a running project: its addresses and volumes. */
 import { LOCALHOST_PORTS } from '../../api/skein/docker-annotations.js';
 import type { KubeObject } from '../../api/object.js';
-import type { Pod, Service } from '../../api/types/core-v1.js';
+import { ASYNC_CLASS, MAX_LOSS_ANNOTATION } from '../../api/storage/max-loss.js';
+import type { PersistentVolumeClaim, Pod, Service } from '../../api/types/core-v1.js';
 import type { Ingress } from '../../api/types/networking-v1.js';
 import { withIngressPort } from '../../api/summaries/addresses.js';
-import { DEFAULT_STORAGE_CLASS } from '../translate/claims.js';
+import { REPLICATED_STORAGE_CLASSES } from '../translate/claims.js';
 import { objectName, SERVICE_LABEL } from '../translate/names.js';
 import type { ServicePlan, Translation } from '../translate/translate.js';
 import { claimText, containersOf, serviceOf } from './changes.js';
@@ -68,13 +69,22 @@ function volumesOf({ claims }: Translation, live: readonly KubeObject[]): string
 
 type Before = Pick<Observed, 'claims' | 'machines'>;
 
+function acceptsLoss({ metadata, spec }: PersistentVolumeClaim): boolean {
+  const chosen = metadata.annotations?.[MAX_LOSS_ANNOTATION];
+  return chosen === undefined ? spec?.storageClassName === ASYNC_CLASS : chosen !== '0';
+}
+
+function failoversOf(claims: readonly PersistentVolumeClaim[]): string[] {
+  const lossy = claims.filter(acceptsLoss).map(({ metadata }) => metadata.name);
+  const waits = `if a machine dies, ${lossy.length > 0 ? 'the other' : 'its'} volumes wait for it or for \`skein volume failover\`, because their copies lack the last writes`;
+  const loses = `if a machine dies, these volumes fail over to copies and lose the last writes, even synced ones: ${lossy.join(', ')}`;
+  return [...(lossy.length > 0 ? [loses] : []), ...(lossy.length < claims.length ? [waits] : [])];
+}
+
 function copiesOf({ claims }: Translation, before: Before): string[] {
-  const replicated = claims.filter(({ object }) => object.spec?.storageClassName === DEFAULT_STORAGE_CLASS);
+  const replicated = claims.filter(({ object }) => REPLICATED_STORAGE_CLASSES.has(object.spec?.storageClassName ?? ''));
   if (replicated.length === 0) return [];
-  if (before.machines.nodes?.length !== 1)
-    return [
-      'if a machine dies, its replicated volumes fail over to copies, and the last seconds of writes are lost, even synced ones',
-    ];
+  if (before.machines.nodes?.length !== 1) return failoversOf(replicated.map(({ object }) => object));
   const known = new Set(before.claims.map(({ metadata }) => metadata.name));
   return replicated.every(({ object }) => known.has(object.metadata.name ?? ''))
     ? []

@@ -1,6 +1,13 @@
 /** The PersistentVolumeClaims of a project, collected while its services are translated. */
 import { parseQuantity } from '../../api/quantity.js';
 import { ANNOTATION, annotationOf } from '../../api/storage/claims.js';
+import {
+  ASYNC_CLASS,
+  DEFAULT_SYNC_SECONDS,
+  leastLossSeconds,
+  MAX_LOSS_ANNOTATION,
+  MOST_LOSS_SECONDS,
+} from '../../api/storage/max-loss.js';
 import { parsePoints, POINTS } from '../../api/storage/points.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { isRecord } from '../../base/is-record.js';
@@ -18,10 +25,11 @@ import {
 } from './names.js';
 
 export const DEFAULT_STORAGE_CLASS = 'skein-replicated';
+export const REPLICATED_STORAGE_CLASSES: ReadonlySet<string> = new Set([DEFAULT_STORAGE_CLASS, ASYNC_CLASS]);
 /** Volumes of these classes stay on the machine where they were made. */
 const LOCAL_STORAGE_CLASSES = new Set(['skein-local', 'skein-directory']);
 /** Pods that share a ReadWriteOnce volume of these classes are scheduled onto one node, in every release. */
-const KEEPS_PODS_TOGETHER = new Set([DEFAULT_STORAGE_CLASS, ...LOCAL_STORAGE_CLASSES]);
+const KEEPS_PODS_TOGETHER = new Set([...REPLICATED_STORAGE_CLASSES, ...LOCAL_STORAGE_CLASSES]);
 const DEFAULT_BYTES = 10 * 1024 ** 3;
 
 interface Claim {
@@ -31,6 +39,7 @@ interface Claim {
   readonly storageClass: string | undefined;
   /** The value of the annotation {@link POINTS}. */
   readonly points: string | undefined;
+  readonly maxLossSeconds: number | undefined;
   readonly services: Set<string>;
 }
 
@@ -58,6 +67,14 @@ export const requestedBytes = ({ spec }: PersistentVolumeClaim): number =>
 /** Whether the claim has no volume and waits for no data, so that it can be recreated with another size or class. */
 export const isBlank = ({ spec, status }: PersistentVolumeClaim): boolean =>
   !spec?.volumeName && !spec?.dataSource && !spec?.dataSourceRef && (status?.phase ?? 'Pending') === 'Pending';
+
+function maxLossIn(field: Field | undefined): number | undefined {
+  const seconds = field?.seconds();
+  const least = leastLossSeconds(DEFAULT_SYNC_SECONDS);
+  if (field && seconds && (seconds < least || seconds > MOST_LOSS_SECONDS))
+    throw field.error(`must be 0s, or from ${least}s to ${MOST_LOSS_SECONDS / 3_600}h`);
+  return seconds;
+}
 
 export class Claims {
   private readonly claims = new Map<string, Claim>();
@@ -108,6 +125,7 @@ export class Claims {
       bytes: bytes ?? known?.bytes,
       storageClass: storageClass ?? known?.storageClass,
       points: points ?? known?.points,
+      maxLossSeconds: maxLossIn(options?.get('max_loss')) ?? known?.maxLossSeconds,
       services: (known?.services ?? new Set<string>()).add(service),
     });
   }
@@ -172,7 +190,7 @@ export class Claims {
 
   /** `overlapping` has the services that can have several pods at once. */
   plans(namespace: string, project: string, overlapping: ReadonlySet<string>): ClaimPlan[] {
-    return Array.from(this.claims, ([name, { origin, bytes, points, services }]) => {
+    return Array.from(this.claims, ([name, { origin, bytes, points, maxLossSeconds, services }]) => {
       const kept = this.kept(name);
       const storageClassName = this.classOf(name);
       const isShared = services.size > 1 || [...services].some((one) => overlapping.has(one));
@@ -185,6 +203,7 @@ export class Claims {
       const annotations = {
         [PROJECT_ANNOTATION]: project,
         ...(points !== undefined && { [POINTS]: points }),
+        ...(maxLossSeconds !== undefined && { [MAX_LOSS_ANNOTATION]: String(maxLossSeconds) }),
         ...(directories.length > 0 && { [DIRECTORIES_ANNOTATION]: JSON.stringify(directories) }),
         ...(origin.startsWith('./') && { [DIRECTORY_ANNOTATION]: origin }),
         ...(owners.size > 0 && { [OWNERS_ANNOTATION]: JSON.stringify(Object.fromEntries(owners)) }),

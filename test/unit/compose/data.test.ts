@@ -106,7 +106,31 @@ describe("a Compose project's data", () => {
       }).join();
     assert.match(said(['a'], []), /^the cluster has one machine, so .* no copy/);
     assert.equal(said(['a'], bound(result)), '');
-    assert.match(said(['a', 'b'], bound(result)), /fail over to copies/);
+    assert.match(said(['a', 'b'], bound(result)), /^if a machine dies, its volumes wait .*skein volume failover/);
+  });
+
+  it('may lose writes in a failover only by choice, which can be made and withdrawn for an existing claim', () => {
+    const project = (options: string, claims: Json[] = []) =>
+      translated(
+        `services: {db: {image: db, volumes: ["rows:/data"]}}\nvolumes: {rows: {x-skein: {${options}}}}`,
+        {},
+        { claims },
+      );
+    const chosen = ({ all }: Result) =>
+      all('PersistentVolumeClaim')[0].metadata.annotations['volumes.skein.dev/max-loss-seconds'];
+    const machines = { nodes: [node('a'), node('b')], pods: [], homes: [] };
+    const said = ({ translation }: Result) => summaryOf(translation, [], [], { claims: [], machines }).join();
+    const lossy = project('max_loss: 2m', bound(project('')));
+    assert.deepEqual(
+      [chosen(project('')), chosen(lossy), chosen(project('', bound(lossy)))],
+      [undefined, '120', undefined],
+    );
+    for (const result of [lossy, project('storage_class: skein-async')])
+      assert.match(said(result), /fail over to copies and lose the last writes, even synced ones: rows,/);
+    assert.match(said(project('storage_class: skein-async, max_loss: 0s')), /its volumes wait/);
+    for (const text of ['10s', '169h'])
+      assert.throws(() => project(`max_loss: ${text}`), /must be 0s, or from 30s to 168h/);
+    assert.throws(() => project('max_loss: soon'), /a duration/);
   });
 
   describe('in volumes without a name', () => {

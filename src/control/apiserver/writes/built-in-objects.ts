@@ -17,6 +17,7 @@ const OBJECTS: ReadonlySet<string> = new Set([
   'ingressclasses.networking.k8s.io/skein',
   'storageclasses.storage.k8s.io/skein-local',
   'storageclasses.storage.k8s.io/skein-replicated',
+  'storageclasses.storage.k8s.io/skein-async',
   'storageclasses.storage.k8s.io/skein-directory',
   `gatewayclasses.${GATEWAY_GROUP}/skein`,
   `volumesnapshotclasses.${SNAPSHOT_GROUP}/skein`,

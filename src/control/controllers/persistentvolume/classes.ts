@@ -5,6 +5,7 @@
 import { DEFAULT_CLASS_ANNOTATIONS, newestDefault } from '../../../api/default-object.js';
 import type { Stored } from '../../../api/object.js';
 import { DIRECTORY, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { ASYNC_CLASS, MAX_LOSS } from '../../../api/storage/max-loss.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
 import { dns1123Subdomain } from '../../../api/names.js';
 import { ALIAS_OF, ALIASES, aliasesOf } from '../../../api/skein/class-aliases.js';
@@ -27,6 +28,7 @@ const skeinClass = (
 const STORAGE_CLASSES: readonly StorageClass[] = [
   skeinClass('skein-local', { 'storageclass.kubernetes.io/is-default-class': 'true' }, {}),
   skeinClass('skein-replicated', {}, { copies: '1', syncSeconds: '5' }),
+  skeinClass(ASYNC_CLASS, {}, { copies: '1', syncSeconds: '5', [MAX_LOSS]: '60' }),
   skeinClass('skein-directory', {}, { [DIRECTORY]: 'true' }),
 ];
 

@@ -7,7 +7,7 @@ import { COPIED, COPY_TOO_SLOW, FAILED_OVER, nodesOfVolume, POD_CANNOT_FOLLOW } 
 import type { CopyState } from '../../../api/storage/current-copies.js';
 import { reportsOf } from '../../../api/storage/holder-reports.js';
 import { LEFT_BEHIND, writesSince } from '../../../api/storage/lease-notes.js';
-import { maxLossSecondsOf } from '../../../api/storage/max-loss.js';
+import { maxLagSecondsOf } from '../../../api/storage/max-loss.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
@@ -53,7 +53,7 @@ export class ClaimConditions {
     const sound = others.filter((home) => !reports.get(home)?.fault);
     const { behindMs } = lag;
     const receivers = lag.receivers.filter((node) => isReady(nodes.get('', node)) && !reports.get(node)?.fault);
-    const pace = paceOf({ ...lag, receivers }, syncMs, maxLossSecondsOf(volume) * 1000);
+    const pace = paceOf({ ...lag, receivers }, syncMs, maxLagSecondsOf(volume, this.deps.claims) * 1000);
     if (copies > 0 && pace === 'slow') return this.tellTooSlow(volume, behindMs, receivers);
     const follows = behindMs !== undefined && pace === 'follows';
     // The first copy is about to be listed.

@@ -4,7 +4,7 @@ import type { Stored } from '../../../api/object.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { annotationOf, BEHIND, COPIES, nodesOfVolume } from '../../../api/storage/claims.js';
 import { reportsOf } from '../../../api/storage/holder-reports.js';
-import { maxLossSecondsOf } from '../../../api/storage/max-loss.js';
+import { maxLagSecondsOf, type ClaimSource } from '../../../api/storage/max-loss.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import { takesVolumeCopies } from '../../../api/workers/nodes.js';
 import type { Client } from '../../../client/client.js';
@@ -17,6 +17,7 @@ export interface CopyHomesDeps {
   readonly client: Client;
   readonly clock: Clock;
   readonly nodes: Lister<Stored<Node>>;
+  readonly claims: ClaimSource;
   readonly leases: Pick<WriteLeases, 'least'>;
   /** Whether the volume's StorageClass lets a node have a copy; any node unless given. */
   readonly allowsCopy?: (volume: PersistentVolume, node: Node) => boolean;
@@ -42,9 +43,6 @@ export function settingsOf({ spec }: PersistentVolume): {
 }
 
 export const behindOf = (volume: PersistentVolume): string[] => annotationOf(volume, BEHIND)?.split(',') ?? [];
-
-export const hasRecentCopy = ({ object, tracker }: Original, node: string, nowMs: number): boolean =>
-  tracker.isRecent(node, maxLossSecondsOf(object) * 1000, nowMs);
 
 /** Whether a machine says that it has lost its copy, whatever has arrived there. */
 export const lacksCopy = ({ object }: Original, node: string): boolean =>
@@ -83,6 +81,10 @@ export class CopyHomes {
     return planCopies(wanted, nodes.list(), clock.nowMs());
   }
 
+  hasRecentCopy({ object, tracker }: Original, node: string): boolean {
+    return tracker.isRecent(node, maxLagSecondsOf(object, this.deps.claims) * 1000, this.deps.clock.monotonicMs());
+  }
+
   /** The other machines that are listed with a copy. */
   othersOf({ object }: Pick<Original, 'object'>): string[] {
     return nodesOfVolume(object).filter((home) => home !== this.node);
@@ -106,12 +108,11 @@ export class CopyHomes {
 
   /** A round notes its outcome only at its end, which a slow link or disk can put off for hours. */
   async noteOverdue(original: Original, awaiting: readonly string[]): Promise<void> {
-    const { client, clock } = this.deps;
+    const { client } = this.deps;
     const { name, resourceVersion } = original.object.metadata;
     const behind = behindOf(original.object);
     const overdue = nodesOfVolume(original.object).filter(
-      (home) =>
-        awaiting.includes(home) && !behind.includes(home) && !hasRecentCopy(original, home, clock.monotonicMs()),
+      (home) => awaiting.includes(home) && !behind.includes(home) && !this.hasRecentCopy(original, home),
     );
     if (overdue.length === 0) return;
     const annotations = { [BEHIND]: [...behind, ...overdue].sort().join() };

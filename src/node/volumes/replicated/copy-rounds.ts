@@ -8,7 +8,7 @@ import type { Stored } from '../../../api/object.js';
 import { isShuttingDown } from '../../../api/skein/maintenance.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Lister } from '../../../client/informer.js';
-import { behindOf, hasRecentCopy, lacksCopy, settingsOf, type CopyHomes, type Original } from './copy-homes.js';
+import { behindOf, lacksCopy, settingsOf, type CopyHomes, type Original } from './copy-homes.js';
 import { copiesAfter, lastCopiesAfter, type CopyPlan } from './copy-plan.js';
 import { RECHECK_MS, type CopySender } from './copy-sender.js';
 import type { FinalCopies } from './final-copies.js';
@@ -183,7 +183,7 @@ export class CopyRounds {
       state.quiet = isQuiet ? { number, targets: reached, takenAtMs, askedMs: began } : undefined;
       if (reached.length === 0) state.nextMs = Math.min(state.nextMs, clock.monotonicMs() + RETRY_MS);
       const arrived = reached.length > 0 ? reached : following;
-      const recent = arrived.filter((target) => hasRecentCopy(part, target, clock.monotonicMs()));
+      const recent = arrived.filter((target) => homes.hasRecentCopy(part, target));
       // Where the copies are is for the next holder to say.
       if (isHolder()) await homes.note(state.object, others, isLast ? reached : recent);
       if (leaving.includes(state) && reached.length === 0 && others.length > 0) this.deps.finals.owe(part);

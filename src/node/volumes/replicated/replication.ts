@@ -36,7 +36,7 @@ import { WriteLeases, type WriteLeasesDeps } from './write-leases.js';
 
 export interface ReplicationDeps
   extends
-    Omit<ReplicatorDeps, 'leases' | 'snapshots' | 'isHere' | 'onLag'>,
+    Omit<ReplicatorDeps, 'leases' | 'snapshots' | 'isHere' | 'onLag' | 'claims'>,
     Pick<RedundancyDeps, 'integrity' | 'killWriters'>,
     Pick<LivenessDeps, 'majorityView'>,
     Pick<LastCopiesDeps, 'isRestarting' | 'beforeFreeze'>,

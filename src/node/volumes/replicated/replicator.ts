@@ -17,7 +17,7 @@ import {
   isUnchanged,
   UNCHANGED,
 } from '../../../api/storage/lease-notes.js';
-import { maxLossSecondsOf } from '../../../api/storage/max-loss.js';
+import { maxLagSecondsOf } from '../../../api/storage/max-loss.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
 import type { PersistentVolume } from '../../../api/types/core-v1.js';
 import { CopyHomes, settingsOf, type CopyHomesDeps } from './copy-homes.js';
@@ -351,7 +351,7 @@ export class Replicator implements Service {
     const now = clock.monotonicMs();
     const { syncMs, isManual } = settingsOf(object);
     if (leases.groupOf(volume).volumes.join() !== state.group.join()) return;
-    const least = tracker.least(term, maxLossSecondsOf(object) * 1000, now);
+    const least = tracker.least(term, maxLagSecondsOf(object, this.deps.claims) * 1000, now);
     if (isManual || mayBeCutShort(this.deps, this.node, object)) leases.setMinSnapshot(volume, beyond(term));
     else if (least && !isStalled?.()) leases.setMinSnapshot(volume, least);
     void this.tell(state);

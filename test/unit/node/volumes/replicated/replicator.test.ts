@@ -111,6 +111,7 @@ describe('copies of volumes', () => {
     const lister = <T>(all: () => T[]) => ({ get: () => all()[0], list: all, byIndex: () => [] });
     replicator = new Replicator(
       {
+        claims: { get: () => undefined },
         client,
         clock,
         log: silentLogger,
