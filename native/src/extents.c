@@ -8,6 +8,9 @@
  *   extents count SUBVOLUME     prints "ID REFERENCED EXCLUSIVE" for the same subvolumes, from their trees and not from
  *                               the kernel's counts. What only other subvolumes share with them counts as exclusive
  *   extents all SUBVOLUME       the same for all subvolumes of the file system
+ *   extents written SUBVOLUME GENERATION
+ *                               prints the bytes that the files in it and in nested subvolumes have at least, from only
+ *                               the parts of their trees that have changed since that generation
  *   extents verify SUBVOLUME    reads all data from the disk at idle priority; damage gives EIO or EUCLEAN
  *   extents reclaim SUBVOLUME SCRATCH BYTES_PER_SECOND MAX_BYTES
  *                               moves what files still use of partly overwritten extents, and prints the bytes moved
@@ -71,6 +74,9 @@ static void print(u64 number, char end) {
 
 typedef struct { u64 objectid, type, offset; } Key;
 
+/* Searches skip the tree blocks that are older. */
+static u64 min_transid;
+
 /* Visits the items of a tree between two keys, in their order. `visit` must not search. */
 static void search(u64 tree, Key from, Key to, void (*visit)(const Item *, const void *)) {
   static struct { struct btrfs_ioctl_search_key key; u64 size; char items[128 * 1024]; } found;
@@ -78,7 +84,7 @@ static void search(u64 tree, Key from, Key to, void (*visit)(const Item *, const
     found.key.tree_id = tree;
     found.key.min_objectid = from.objectid, found.key.min_type = from.type, found.key.min_offset = from.offset;
     found.key.max_objectid = to.objectid, found.key.max_type = to.type, found.key.max_offset = to.offset;
-    found.key.max_transid = -1, found.key.nr_items = -1, found.size = sizeof found.items;
+    found.key.min_transid = min_transid, found.key.max_transid = -1, found.key.nr_items = -1, found.size = sizeof found.items;
     long result = call(SYS_ioctl, subvolume, BTRFS_IOC_TREE_SEARCH_V2, (long)&found);
     /* Another subvolume may have been deleted meanwhile. */
     if (result == -ENOENT && tree >= BTRFS_FIRST_FREE_OBJECTID && tree != info.treeid) return;
@@ -168,24 +174,38 @@ static void add_sample(u64 hash, u64 size) {
   totals[counting].referenced += weight;
 }
 
+static u64 file_bytes;
+
 static void count_item(const Item *item, const void *body) {
   const struct btrfs_file_extent_item *extent = body;
   /* Items of one key are in the same leaf if that is of the same transaction. Leaves are about four fifths full. */
   u64 hash = mixed(mixed(mixed(item->transid << 8 | item->type) + item->objectid) + item->offset);
   add_sample(hash, (ITEM_HEADER + item->length) * 5 / 4);
-  if (item->type == BTRFS_EXTENT_DATA_KEY && extent->type != BTRFS_FILE_EXTENT_INLINE && extent->disk_bytenr != 0)
-    add_sample(mixed(extent->disk_bytenr), extent->disk_num_bytes);
+  if (item->type != BTRFS_EXTENT_DATA_KEY) return;
+  if (extent->type == BTRFS_FILE_EXTENT_INLINE) file_bytes += extent->ram_bytes;
+  else if (extent->disk_bytenr != 0)
+    file_bytes += extent->num_bytes, add_sample(mixed(extent->disk_bytenr), extent->disk_num_bytes);
 }
 
 static void count_trees(void) {
   for (grain = BLOCK;; grain *= 4) {
-    sample_count = 0;
+    sample_count = file_bytes = 0;
     for (counting = 0; counting < id_count && sample_count < MAX_PIECES; counting++) {
       totals[counting].referenced = totals[counting].exclusive = ROOT_NODE;
       search(ids[counting], (Key){0, 0, 0}, (Key){BTRFS_LAST_FREE_OBJECTID, 0, 0}, count_item);
     }
     if (sample_count < MAX_PIECES) break;
   }
+}
+
+/* Files that share extents or are compressed take less than their length. */
+static void print_written(void) {
+  u64 taken = 0;
+  for (u64 at = 0; at < id_count; at++) taken += totals[at].referenced;
+  print(least(file_bytes, taken), '\n');
+}
+
+static void print_counts(void) {
   for (u64 at = 0; at < id_count; at++)
     print(ids[at], ' '), print(totals[at].referenced, ' '), print(totals[at].exclusive, '\n');
 }
@@ -333,10 +353,12 @@ static void begin(long *stack) {
   subvolume = must(call(SYS_openat, AT_FDCWD, (long)arguments[2], O_RDONLY | O_DIRECTORY | O_NOFOLLOW));
   must(call(SYS_ioctl, subvolume, BTRFS_IOC_GET_SUBVOL_INFO, (long)&info));
   if (command == 'q') quotas();
-  else if (command == 'c') list_nested(), count_trees();
+  else if (command == 'c') list_nested(), count_trees(), print_counts();
+  else if (command == 'w' && count == 4)
+    list_nested(), min_transid = number_in(arguments[3]) + 1, count_trees(), print_written();
   else if (command == 'a') {
     search(BTRFS_ROOT_TREE_OBJECTID, (Key){BTRFS_FS_TREE_OBJECTID, 0, 0}, (Key){BTRFS_LAST_FREE_OBJECTID, 0, 0}, note_quota);
-    count_trees();
+    count_trees(), print_counts();
   } else if (command == 'v') {
     call(SYS_ioprio_set, IOPRIO_WHO_PROCESS, 0, IOPRIO_IDLE);
     on_extent = extend_range, on_file_end = read_range;

@@ -88,6 +88,38 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.equal(await isCounted(), false);
   });
 
+  it('stops growth at twice the size without counting the files, but no overwrites', async () => {
+    await pause();
+    await write('rows', 30);
+    await adjusted();
+    const guarded = async (name: string, mib: number) => {
+      await write(name, mib);
+      commit();
+      if (pool.quotaOf('pv')?.needsGuard()) await pool.guard('pv');
+    };
+    for (let round = 0; round < 3; round++) await guarded('rows', 30);
+    assert.equal(await adjusted(), 30);
+    assert.equal((await pool.guard('pv'), pool.quotaOf('pv')?.needsGuard()), false);
+    await assert.rejects(async () => {
+      for (let file = 0; file < 5; file++) await guarded(`more${file}`, 9);
+    }, FULL);
+    assert.ok((await pool.use('pv', true)).usedBytes > SIZE);
+    for (let file = 0; file < 5; file++) await rm(at(`more${file}`), { force: true });
+    await adjusted();
+    await write('again', 1);
+  });
+
+  it('limits a new nested subvolume without counting the files', async () => {
+    await adjusted();
+    await pool.guard('pv');
+    btrfs('subvolume', 'create', at('nested'));
+    await write('nested/first', 9);
+    assert.equal(pool.quotaOf('pv')?.needsGuard(), true);
+    await pool.guard('pv');
+    assert.equal(Math.round((await pool.use('pv', true)).usedBytes / MIB), 9);
+    await assert.rejects(write('nested/second', 40), FULL);
+  });
+
   it('fails no overwrite of a volume that filled up meanwhile, when the kernel counts again', async () => {
     await pause();
     const rows = await open(at('rows'), 'w+');

@@ -43,6 +43,11 @@ export class Accounting {
     return accounting;
   }
 
+  /** If not, each snapshot of a large or busy volume makes all commits slower, and nothing can relieve that. */
+  get canPause(): boolean {
+    return this.mayPause;
+  }
+
   get isPaused(): boolean {
     return this.state?.isPaused === true;
   }

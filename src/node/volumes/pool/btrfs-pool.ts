@@ -172,6 +172,12 @@ export class BtrfsPool implements VolumePool {
     else await this.quotaOf(name).adjust(path, bytes, signal);
   }
 
+  /** See {@link VolumeQuota.guard}. */
+  async guard(name: string, signal?: AbortSignal): Promise<void> {
+    const path = await this.find(name);
+    if (path !== undefined) await this.quotas.get(name)?.guard(path, signal);
+  }
+
   /** Starts a rescan when the kernel has stopped enforcing sizes. It runs in the background. */
   async checkQuotas(): Promise<void> {
     for (const name of this.quotas.keys()) if (!(await this.find(name))) this.quotas.delete(name);

@@ -77,6 +77,17 @@ export class Extents {
     return found.isCounted ? groupsOf(found) : this.count('count', subvolume, signal);
   }
 
+  /**
+   * What the files of a subvolume and those nested in it take at least. It includes all that was written after that
+   * generation and has reached the disk. The work depends on the changes since then, and not on the number of files.
+   */
+  async writtenSince(subvolume: string, generation: number, signal?: AbortSignal): Promise<number> {
+    const options = { timeoutMs: COUNT_MS, disk: subvolume, ...(signal && { signal }) };
+    return Number(
+      outputOf(await this.run(['written', subvolume, String(generation)], options), `measure ${subvolume}`),
+    );
+  }
+
   /** Like {@link sizes}, but the exclusive bytes are right too. That may take {@link countAll}. */
   async weights(subvolume: string): Promise<Count[]> {
     const quotas = await this.quotas(subvolume);

@@ -154,6 +154,11 @@ export class MachinePool implements VolumePool, PoolSpace {
     if (await this.isMade()) await (await this.btrfs()).pool.adjust(name, bytes, signal);
   }
 
+  /** See {@link VolumeQuota.guard}. */
+  async guard(name: string, signal?: AbortSignal): Promise<void> {
+    await this.limited?.guard(name, signal);
+  }
+
   /** Frees some of a volume's overhead. Returns the bytes moved for that, or undefined if the pool is too full. */
   async reclaim(name: string, signal: AbortSignal): Promise<number | undefined> {
     // Moved data takes its room twice for as long as a snapshot has the old extent.
@@ -162,6 +167,11 @@ export class MachinePool implements VolumePool, PoolSpace {
     const path = await this.limited?.find(name);
     if (path === undefined || room <= 0) return undefined;
     return this.extents.reclaim(path, Math.min(MAX_MOVED_BYTES, Math.ceil(room / 2)), signal);
+  }
+
+  /** See {@link Accounting.canPause}. False until the pool is open. */
+  canPauseCounting(): boolean {
+    return this.accounting?.canPause === true;
   }
 
   async checkReserve(): Promise<void> {

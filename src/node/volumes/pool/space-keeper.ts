@@ -1,7 +1,8 @@
 /**
  * Keeps the limits of this machine's volumes in step with their files, and reclaims their overhead (ADR 69).
  *
- * A volume with many files is counted less often and delays no other. One volume at a time is reclaimed.
+ * A volume with many files is counted less often and delays no other, and a guard bounds it meanwhile. One volume at a
+ * time is reclaimed.
  */
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
@@ -15,7 +16,7 @@ import { isWasteful, overheadOf, toleranceOf, type Footprint } from './quota-pla
 export interface SpaceKeeperDeps {
   readonly clock: Clock;
   readonly log: Logger;
-  readonly pool: Pick<MachinePool, 'adjust' | 'quotaOf' | 'reclaim'>;
+  readonly pool: Pick<MachinePool, 'adjust' | 'guard' | 'quotaOf' | 'reclaim'>;
   readonly volumes: Pick<Lister<PersistentVolume>, 'list'>;
   /** Whether this node may write to a replicated volume. Moved data counts as a change, which must reach its copies. */
   readonly holds: (volume: string) => boolean;
@@ -28,6 +29,8 @@ export interface SpaceKeeperDeps {
 interface Tended {
   volume: PersistentVolume;
   running?: Promise<void> | undefined;
+  guarding?: Promise<void> | undefined;
+  guardFromMs?: number;
   reported?: string;
   adjustedAtMs: number;
   restsUntilMs: number;
@@ -67,7 +70,7 @@ export class SpaceKeeper implements Service {
     this.cancel?.();
     this.stopped.abort();
     this.reclaiming?.abort.abort();
-    for (const { running } of this.tended.values()) await running;
+    for (const { running, guarding } of this.tended.values()) await Promise.allSettled([running, guarding]);
     await this.reclaiming?.done;
   }
 
@@ -93,6 +96,8 @@ export class SpaceKeeper implements Service {
       one.volume = volume;
       this.tended.set(name, one);
       if (nowMs >= one.restsUntilMs) one.running ??= this.adjust(name, one).finally(() => (one.running = undefined));
+      if (this.deps.pool.quotaOf(name)?.needsGuard() && nowMs >= (one.guardFromMs ?? 0))
+        one.guarding ??= this.guard(name, one).finally(() => (one.guarding = undefined));
     }
     for (const name of gone) this.tended.delete(name);
     if (!this.reclaiming) this.reclaimNext(nowMs);
@@ -114,6 +119,18 @@ export class SpaceKeeper implements Service {
       if (this.stopped.signal.aborted) return;
       one.restsUntilMs = clock.monotonicMs() + RETRY_MS;
       log.warn('failed to adjust the quota of a volume', { volume: name, error: errorText(error) });
+    }
+  }
+
+  private async guard(name: string, one: Tended): Promise<void> {
+    const { clock, pool, log } = this.deps;
+    try {
+      await pool.guard(name, this.stopped.signal);
+      this.report(name, one);
+    } catch (error) {
+      if (this.stopped.signal.aborted) return;
+      one.guardFromMs = clock.monotonicMs() + RETRY_MS;
+      log.warn('failed to check the growth of a volume', { volume: name, error: errorText(error) });
     }
   }
 

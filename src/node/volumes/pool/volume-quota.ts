@@ -26,6 +26,8 @@ const COUNT_TIMEOUT_MS = 30 * 60_000;
 const MAX_GROUPS = 64;
 /** Without the kernel's counts, files are counted once the writes under way exceed this share of what is left. */
 const UNCOUNTED_SHARE = 1 / 8;
+/** A volume is guarded whenever the pool has changed by this share of the volume's size, or these bytes if more. */
+const [GUARD_SHARE, MIN_GUARD_BYTES] = [1 / 16, 8 * 2 ** 20];
 
 export class VolumeQuota {
   last: Measurement | undefined;
@@ -36,6 +38,10 @@ export class VolumeQuota {
   /** The kernel did not count when the volume was made, so its first limit lacks that overhead. */
   private beganUncounted = false;
   private firstLimit: number | undefined;
+  /** Stands in for the last measurement's generation until there is one. */
+  private firstGeneration: number | undefined;
+  /** The bytes in the pool when they were last read, and how far they have moved since the last {@link guard}. */
+  private watched: { readonly sysfs: string; bytes: number; movedBytes: number } | undefined;
   private readonly turns = new KeyedMutex();
 
   constructor(private readonly deps: VolumeQuotaDeps) {}
@@ -67,8 +73,42 @@ export class VolumeQuota {
       const wrong = groupsOf(quotas).filter((one) => !one.limit || Math.abs(wantedBy(one) - one.limit) > tolerance);
       for (const group of wrong.slice(0, MAX_GROUPS)) await this.deps.setLimit(group.id, wantedBy(group));
       this.last = { ...found, quotas: { ...quotas, own: { ...quotas.own, limit: wantedBy(quotas.own) } } };
+      // The volume may have grown during the count, and these limits may have undone those of the guard.
+      if (this.watched && wrong.length > 0) this.watched.movedBytes = Infinity;
       return this.last;
     });
+  }
+
+  /**
+   * Bounds a volume between two counts of its files, which can be minutes apart. The files were within the size at the
+   * last count, and this stops them when what was written since then exceeds it too. Overwrites alone never do that.
+   * It does not wait for a count that is under way.
+   */
+  async guard(path: string, signal?: AbortSignal): Promise<void> {
+    const { extents, setLimit } = this.deps;
+    const quotas = await extents.quotas(path);
+    this.watched = { sysfs: quotas.sysfs, bytes: poolBytesIn(quotas.sysfs), movedBytes: 0 };
+    const generation = this.last?.quotas.generation ?? (this.firstGeneration ??= quotas.generation);
+    const leastBytes = await extents.writtenSince(path, generation, signal);
+    const { last, sizeBytes = Infinity } = this;
+    if (last && leastBytes > last.usedBytes) this.last = { ...last, usedBytes: leastBytes };
+    if (sizeBytes === Infinity || (quotas.isCounted && quotas.nested.length === 0)) return;
+    const room = sizeBytes - leastBytes;
+    // A new nested subvolume has no limit yet.
+    const open = groupsOf(quotas).filter(
+      ({ limit, referenced }) => !limit || (room < 0 && limit > Math.max(1, referenced)),
+    );
+    for (const { id, referenced } of open.slice(0, MAX_GROUPS)) await setLimit(id, groupLimitOf(room, referenced, 0));
+  }
+
+  /** Whether {@link guard} is due. Cheap: it reads a few counters in memory. */
+  needsGuard(): boolean {
+    const { watched, sizeBytes = 0 } = this;
+    if (!watched) return true;
+    const bytes = poolBytesIn(watched.sysfs);
+    watched.movedBytes += Math.abs(bytes - watched.bytes);
+    watched.bytes = bytes;
+    return watched.movedBytes >= Math.max(sizeBytes * GUARD_SHARE, MIN_GUARD_BYTES);
   }
 
   /** Counts the files only if the volume has changed since the last adjustment. */
@@ -144,6 +184,11 @@ function counterAt(path: string): number {
     return fallBackOn(['ENOENT', 'ENODEV', 'EACCES'], NaN)(error);
   }
 }
+
+const POOL_COUNTERS = ['data/bytes_reserved', 'data/bytes_used', 'metadata/bytes_used', 'metadata/bytes_reserved'];
+/** Leaves out the writes that are still in memory, which the trees do not show either. */
+const poolBytesIn = (sysfs: string) =>
+  POOL_COUNTERS.reduce((sum, name) => sum + counterAt(`${sysfs}/allocation/${name}`), 0);
 
 const PENDING = ['rsv_data'];
 /** A commit moves bytes from the first to the second, so this order misses none. */
