@@ -92,6 +92,12 @@ export function configurePoints(command: Command, context: CliContext): void {
         session,
         claims.filter(({ refusal }) => refusal === undefined),
       );
+    for (const { claim, node, refusal, isUnscheduled } of claims)
+      if (isUnscheduled && refusal === undefined)
+        context.stderr.write(
+          `${claim} gets points only before updates: node ${node} cannot pause the counting of quotas, so more could ` +
+            'halt a database. To schedule them anyway, set its points to scheduled=9.\n',
+        );
     context.stdout.write(flags.output === 'json' ? jsonText({ items: claims }) : table(claims, listed.nowMs));
     if (claims.some(({ isUnknown }) => isUnknown)) throw new CliError('the list is incomplete');
   });

@@ -255,7 +255,11 @@ export class VolumeMachine {
       'volumes.prove': (_, { caller }) => replication.liveness.readFor(caller.worker?.name),
     };
     const pointParts = points && this.pointParts({ ...base, ...replication, points, nodes, volumes }, disk);
-    const all = { ...handlers, ...proofs, ...pointParts?.copies.handlers(() => undefined) };
+    const all = {
+      ...handlers,
+      ...proofs,
+      ...pointParts?.copies.handlers({ notePoint: () => undefined, isUnscheduled: () => false }),
+    };
     this.agent = { ...replication, clock, integrity, handlers: all, pointParts };
     for (const service of [...replication.services, nodes, volumes]) void service.start();
   }

@@ -80,7 +80,12 @@ export const VOLUME_METHODS = {
     route: 'POST /skein/v1/points/list',
     parameters: { volumes: listOf(name), withSizes: flag, copies: optional(listOf(name)) },
     result: {
-      json: record({ points: listOf(point), refusals: listOf(record({ volume: name, why: text })), isShort: flag }),
+      json: record({
+        points: listOf(point),
+        refusals: listOf(record({ volume: name, why: text })),
+        isShort: flag,
+        unscheduled: optional(listOf(name)),
+      }),
     },
   },
   /** Takes points of one instant. Returns the volumes whose point has not reached all their copies yet. */

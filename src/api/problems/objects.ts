@@ -6,7 +6,15 @@ import { SERVICE_LABEL } from '../skein/compose-labels.js';
 import { hasStopped } from '../skein/docker-annotations.js';
 import { ADDRESS, POOL } from '../skein/load-balancer-annotations.js';
 import { keyOf, type KubeObject, type Stored } from '../object.js';
-import { DAMAGED, NEARLY_FULL, NESTED_SUBVOLUMES, POD_CANNOT_FOLLOW, READ_ONLY } from '../storage/claims.js';
+import {
+  DAMAGED,
+  NEARLY_FULL,
+  NESTED_SUBVOLUMES,
+  POD_CANNOT_FOLLOW,
+  POINTS_MISSING,
+  READ_ONLY,
+} from '../storage/claims.js';
+import { POINTS } from '../storage/points.js';
 import type { Deployment } from '../types/apps-v1.js';
 import type { Job } from '../types/batch-v1.js';
 import type { Event, PersistentVolumeClaim, Pod, Service } from '../types/core-v1.js';
@@ -293,6 +301,16 @@ function diagnoseBoundClaim({ conditions = [] }: NonNullable<PersistentVolumeCla
       };
   }
   const stuck = conditions.find(({ reason }) => reason === POD_CANNOT_FOLLOW);
+  const pointless = conditions.find(({ type, status }) => type === POINTS_MISSING && status === 'True');
+  if (pointless && !stuck)
+    return {
+      summary: 'gets no points to rewind to',
+      cause: pointless.message ?? POINTS_MISSING,
+      remedy: `Remove that cause. To do without points, set the claim's annotation ${POINTS} to false.`,
+      inProject: { remedy: 'Remove that cause. To do without points, set `x-skein: {points: false}` on the volume.' },
+      sinceMs: timeOf(pointless.lastTransitionTime),
+      severity: 'warning',
+    };
   return (
     stuck && {
       summary: 'cannot fail over',

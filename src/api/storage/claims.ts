@@ -66,6 +66,8 @@ export const NEARLY_FULL = 'skein.dev/NearlyFull';
 export const READ_ONLY = 'skein.dev/ReadOnly';
 /** The condition of a claim whose volume has data that cannot be read. */
 export const DAMAGED = 'skein.dev/Damaged';
+/** The condition of a claim that does not get its scheduled points. */
+export const POINTS_MISSING = 'skein.dev/PointsMissing';
 /** The condition of a claim whose volume has btrfs subvolumes in it. */
 export const NESTED_SUBVOLUMES = 'skein.dev/NestedSubvolumes';
 export const NESTED_TEXT = 'the volume contains btrfs subvolumes, which copies, snapshots and backups leave out';

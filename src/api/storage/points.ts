@@ -70,6 +70,8 @@ export interface ClaimPoints {
   readonly isUnknown?: boolean;
   /** Its node is short of room, so the trash may erase replaced data early. */
   readonly isShort?: boolean;
+  /** Its node takes no scheduled points unless it is told to, because they could halt a database there. */
+  readonly isUnscheduled?: boolean;
 }
 
 /** The answer to `points`. Times come from the clock of the cluster, and never from the client's. */
@@ -102,7 +104,8 @@ export const MAX_POINTS: PointSettings = { updates: 10, scheduled: 30, keepMs: 9
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 export type PointChoice =
-  | { readonly type: 'on'; readonly settings: PointSettings }
+  /** `hasSchedule`: the user has said how many scheduled points there are. */
+  | { readonly type: 'on'; readonly settings: PointSettings; readonly hasSchedule: boolean }
   | { readonly type: 'off' }
   /** No point is taken, and none expires: a typing error must not erase any. */
   | { readonly type: 'invalid'; readonly why: string };
@@ -121,7 +124,7 @@ export function parsePoints(text: string): PointChoice {
       return { type: 'invalid', why: `${POINTS} must be true, false, or settings of at most ${most}` };
     }
   }
-  return { type: 'on', settings };
+  return { type: 'on', settings, hasSchedule: text.includes('scheduled=') };
 }
 
 type Annotated = Pick<DeepReadonly<KubeObject>, 'metadata'>;

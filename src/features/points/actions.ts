@@ -85,10 +85,11 @@ async function listPoints(scope: Scope, withSizes: boolean): Promise<NamespacePo
       const isOld = answer.reason instanceof NodeCallError && answer.reason.code === 'ERR_UNSUPPORTED';
       return { ...at, refusal: errorText(answer.reason), isUnknown: !isOld };
     }
-    const { points, refusals, isShort } = answer.value;
+    const { points, refusals, isShort, unscheduled = [] } = answer.value;
     return {
       ...at,
       isShort,
+      ...(unscheduled.includes(place.volume) && { isUnscheduled: true }),
       refusal: refusal ?? refusals.find(({ volume }) => volume === place.volume)?.why,
       points: points.flatMap(({ volume, atMs, version: mark, bytes, ...point }) => {
         const cause = POINT_CAUSES.find((one) => one === point.cause);

@@ -137,8 +137,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
     },
     nodeName,
   );
-  const { usage, space } = createUsage(known, replicated, csi, nodeName);
-  const points = createPoints(known, replicated, space, nodeName, dataDir);
+  const { usage, space, points } = createUsage(known, replicated, csi, settings);
   const users = {
     unexport: nfs.unexport,
     kill: (volume: string, mounts: string) => replicated.killUsers(volume, mounts),
@@ -237,13 +236,15 @@ function createPool(
   return { known, keeper };
 }
 
-function createUsage(known: PoolParts, replicated: ReplicatedVolumes, csi: CsiVolumes, nodeName: string) {
-  const usage = new VolumeUsage(
+function createUsage(known: PoolParts, replicated: ReplicatedVolumes, csi: CsiVolumes, settings: NodeVolumesSettings) {
+  const { nodeName, dataDir } = settings;
+  const usage: VolumeUsage = new VolumeUsage(
     {
       ...known,
       has: (volume) => replicated.has(volume),
       isFenced: (volume) => replicated.isFenced(volume),
       otherUse: (volume) => csi.use(volume),
+      whyNoPoints: (volume) => points.keeper.whyMissing(volume),
     },
     nodeName,
   );
@@ -251,7 +252,9 @@ function createUsage(known: PoolParts, replicated: ReplicatedVolumes, csi: CsiVo
   const holds = (volume: string) => replicated.leases.holding().has(volume);
   const isCatchingUp = (volume: string) => replicated.replicator.isCatchingUp(volume);
   const onNews = () => usage.noteNews();
-  return { usage, space: new SpaceKeeper({ ...known, holds, isCatchingUp, onNews }, nodeName) };
+  const space = new SpaceKeeper({ ...known, holds, isCatchingUp, onNews }, nodeName);
+  const points = createPoints({ ...known, onNews }, replicated, space, nodeName, dataDir);
+  return { usage, space, points };
 }
 
 function createFlashWear(known: PoolParts, replicated: ReplicatedVolumes, nodeName: string) {

@@ -16,6 +16,7 @@ import {
   NEARLY_FULL,
   NESTED_SUBVOLUMES,
   NESTED_TEXT,
+  POINTS_MISSING,
   READ_ONLY,
 } from '../../api/storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
@@ -35,6 +36,8 @@ export interface VolumeUsageDeps {
   readonly has: (volume: string) => Promise<boolean>;
   /** Whether the volume is read-only because this node has lost the right to write to it. */
   readonly isFenced?: (volume: string) => Promise<boolean>;
+  /** Why the volume does not get its scheduled points. */
+  readonly whyNoPoints?: (volume: string) => string | undefined;
   readonly integrity?: Pick<PoolIntegrity, 'of'>;
   readonly events: EventRecorder;
   readonly claims: Lister<Stored<PersistentVolumeClaim>>;
@@ -48,6 +51,7 @@ const REASONS: Readonly<Record<string, string>> = {
   [READ_ONLY]: 'VolumeReadOnly',
   [DAMAGED]: 'VolumeDamaged',
   [NESTED_SUBVOLUMES]: 'NestedSubvolumes',
+  [POINTS_MISSING]: 'VolumePointsMissing',
 };
 /** The shares of the size at which the condition is set and cleared. */
 const FULL_FROM = 0.9;
@@ -170,6 +174,7 @@ export class VolumeUsage implements Service {
         ? `some data cannot be read: the kernel log of node ${this.nodeName} names the files`
         : undefined,
       [NESTED_SUBVOLUMES]: use.nestedSubvolumes ? NESTED_TEXT : undefined,
+      [POINTS_MISSING]: this.deps.whyNoPoints?.(volume),
     };
     const entries = Object.entries(texts);
     if (entries.every(([type, text]) => (text === undefined) === (was(type) === undefined))) return;

@@ -209,6 +209,47 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     });
   }
 
+  it('are taken for one project while those of another fail, and the lack is known until it ends', async () => {
+    await begin('scheduled=2,keep=20s', false);
+    const { spec } = await site.client.get(PERSISTENTVOLUMES, '', 'data');
+    const metadata = { namespace: 'wiki', name: 'pages', annotations: { [POINTS]: 'scheduled=2,keep=20s' } };
+    site.client.seed(PERSISTENTVOLUMECLAIMS, { metadata });
+    const { uid } = (await site.client.get(PERSISTENTVOLUMECLAIMS, 'wiki', 'pages')).metadata;
+    await a.write('first', 'pages');
+    const csi = { driver: SKEIN_DRIVER, volumeHandle: 'pages' };
+    const claimRef = { namespace: 'wiki', name: 'pages', uid };
+    site.client.seed(PERSISTENTVOLUMES, { metadata: { name: 'pages' }, spec: { ...spec, claimRef, csi } });
+    const { disk } = a.volumes.points;
+    const real = disk.take.bind(disk);
+    disk.take = (volumes, describe) =>
+      volumes.includes('data') ? Promise.reject(new Error('Text file busy')) : real(volumes, describe);
+    await site.until('the other has a point', async () => (await a.volumes.points.of('pages')).length > 0);
+    await site.until('the lack is known', () => /Text file busy/.test(a.points.keeper.whyMissing('data') ?? ''));
+    assert.deepEqual([await timesOn(a), a.points.keeper.whyMissing('pages')], [[], undefined]);
+    disk.take = real;
+    await site.pass(60_000);
+    await site.until('the lack has ended', () => a.points.keeper.whyMissing('data') === undefined);
+    assert.equal((await timesOn(a)).length, 1);
+  });
+
+  it('have no default schedule in a pool that cannot pause its quotas, and a copy there gets none of those', async () => {
+    await begin('keep=90s');
+    b.pool.accounting = undefined;
+    await site.until('a point is taken', async () => (await timesOn(a)).length > 0);
+    const update = await take(a);
+    await site.pass(11_000);
+    assert.deepEqual(await timesOn(b), [update]);
+    a.pool.accounting = undefined;
+    const before = await timesOn(a);
+    await a.write('second');
+    await site.pass(16_000);
+    assert.deepEqual([await timesOn(a), a.points.keeper.isUnscheduled('data')], [before, true]);
+    await site.client.patch(PERSISTENTVOLUMECLAIMS, 'shop', 'data', 'merge', {
+      metadata: { annotations: { [POINTS]: 'scheduled=9,keep=90s' } },
+    });
+    await site.until('both have scheduled points', async () => (await timesOn(b)).length > before.length);
+  });
+
   it('go, with an Event, before a write fails for the room that they hold', async () => {
     await begin('updates=10,scheduled=0', false, 200 * MIB);
     const table = join(a.mount, 'volumes/data/table');

@@ -153,6 +153,12 @@ export const workloads: Suite = {
       fix: claim('skein-local', '256Mi'),
     },
     {
+      when: 'the points of a claim are misspelled',
+      provoke: `${claim('skein-local')}${app(MOUNT, ON_CLAIM)}kubectl annotate pvc app volumes.skein.dev/points=daily`,
+      expect: { ClaimProblem: [/gets no points.*must be true, false/, /Remove that cause/] },
+      fix: 'kubectl annotate --overwrite pvc app volumes.skein.dev/points=true',
+    },
+    {
       when: 'a certificate has expired',
       provoke: `openssl genpkey -algorithm ed25519 -out key.pem\n${certificate(-1)}kubectl create ingress app --rule 'shop.test/=app:80,tls=app'`,
       expect: { CertificateExpiring: [/expired certificate/, /Replace it/] },

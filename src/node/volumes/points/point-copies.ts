@@ -37,6 +37,8 @@ export type Spread = 'done' | 'early' | 'failed';
 const ASK_MS = 5_000;
 /** More than any settings keep. It bounds what a worker can send. */
 const MAX_POINTS_OF_VOLUME = 64;
+/** Among the names of a copy's points: it takes no scheduled ones. */
+const UNSCHEDULED = 'unscheduled';
 
 export class PointCopies {
   private readonly turns = new KeyedMutex();
@@ -75,7 +77,8 @@ export class PointCopies {
     if (!(await has(volume))) return 'failed';
     const ask = <T>(work: (signal: AbortSignal) => Promise<T>) => withTimeout(clock, ASK_MS, work);
     const there = await ask((asking) => calls.call(target, 'points.names', { volume }, { signal: asking }));
-    const missing = (only ?? (await points.of(volume))).filter((one) => !there.includes(nameOf(one)));
+    const isWanted = ({ cause }: Point) => cause !== 'scheduled' || !there.includes(UNSCHEDULED);
+    const missing = (only ?? (await points.of(volume))).filter((one) => isWanted(one) && !there.includes(nameOf(one)));
     let isComplete = true;
     for (const point of missing.toReversed()) {
       const theirs = await ask((asking) => new CopyTransport(calls).list(target, volume, asking));
@@ -90,11 +93,14 @@ export class PointCopies {
     return isComplete ? 'done' : 'early';
   }
 
-  handlers(onReceived: () => void): NodeHandlers {
+  handlers(keeper: { notePoint(): void; isUnscheduled(volume: string): boolean }): NodeHandlers {
     return {
-      'points.names': async ({ volume }) => (await this.deps.points.of(volume)).map(nameOf),
+      'points.names': async ({ volume }) => [
+        ...(await this.deps.points.of(volume)).map(nameOf),
+        ...(keeper.isUnscheduled(volume) ? [UNSCHEDULED] : []),
+      ],
       'points.receive': ({ volume, point }, { caller, data }) =>
-        this.receive(volume, point, data, untrustedName(caller) === undefined).then(onReceived),
+        this.receive(volume, point, data, untrustedName(caller) === undefined).then(() => keeper.notePoint()),
     };
   }
 

@@ -13,7 +13,7 @@ import { pointHandlers } from './server.js';
 
 export interface PointsDeps
   extends
-    Pick<PointKeeperDeps, 'clock' | 'log' | 'events' | 'volumes' | 'claims'>,
+    Pick<PointKeeperDeps, 'clock' | 'log' | 'events' | 'volumes' | 'claims' | 'onNews'>,
     Pick<PointCopiesDeps, 'calls' | 'nodes'> {
   readonly pool: MachinePool;
   readonly trash: Pick<Trash, 'list'>;
@@ -39,7 +39,7 @@ export function createPoints(
   const leaveAlone = (volume: string) => space.leaveAlone(volume);
   const trashed = () => trash.list();
   const rewinder = new Rewinder({ ...parts, copies, leases, replicator, isUsed, leaveAlone, trashed }, node);
-  const keeper = new PointKeeper({ ...parts, classes, copies, rewinder, hasBtrfs: () => pool.hasBtrfs() }, node);
-  const handlers = { ...copies.handlers(() => keeper.notePoint()), ...pointHandlers({ ...parts, rewinder, keeper }) };
+  const keeper = new PointKeeper({ ...parts, classes, copies, rewinder }, node);
+  const handlers = { ...copies.handlers(keeper), ...pointHandlers({ ...parts, rewinder, keeper }) };
   return { keeper, rewinder, handlers };
 }

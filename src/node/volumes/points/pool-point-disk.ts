@@ -156,7 +156,8 @@ export class PoolPointDisk implements PointDisk {
   replace(sources: readonly Source[], atMs: number, mayGoOn: (volume: string) => void): Promise<void> {
     return this.turns.take('replace', async () => {
       const { pool } = await this.deps.pool.btrfs();
-      await this.retireAll();
+      const retire = () => this.retireAll((volume) => sources.some((one) => one.volume === volume));
+      await retire();
       try {
         for (const source of sources)
           await this.copy(source, replacedName(source.volume, atMs), capacityOf(this.objectOf(source.volume)).value);
@@ -165,7 +166,7 @@ export class PoolPointDisk implements PointDisk {
           await pool.exchange(volume, replacedName(volume, atMs));
         }
       } finally {
-        await this.retireAll();
+        await retire();
       }
     });
   }
@@ -177,7 +178,7 @@ export class PoolPointDisk implements PointDisk {
 
   /** Moves to the trash what an agent has left that was killed in a rewind. */
   finishReplacing(): Promise<void> {
-    return this.turns.take('replace', () => this.retireAll());
+    return this.turns.take('replace', () => this.retireAll(() => true));
   }
 
   room(): Promise<Room> {
@@ -199,20 +200,29 @@ export class PoolPointDisk implements PointDisk {
     return sizes;
   }
 
-  /** Only the data of which the rewind has taken its point keeps the name by which it is offered again. */
-  private async retireAll(): Promise<void> {
-    const { pool, trash, volumes, claims } = this.deps;
+  /** Tries each of these volumes, and then throws the first failure. */
+  private async retireAll(isWanted: (volume: string) => boolean): Promise<void> {
+    const { pool, volumes } = this.deps;
     const directory = await pool.directoryOf('btrfs');
+    const errors: unknown[] = [];
     for (const name of (await readdir(directory)).filter(isVolumeName)) {
       const { volume = '', atMs = 0 } = parseReplaced(name) ?? {};
-      if (!volumes.get('', volume) || volumes.get('', name)) continue;
-      const point = (await this.list()).find((one) => one.volume === volume && one.atMs === atMs);
-      const isFormer = point && (await this.subvolumes.isTakenOf(await this.pathOf(point), join(directory, name)));
-      const claim = originOf(volumes.get('', volume), claims);
-      const note = `The claim had this data ${isFormer ? 'before' : 'during'} the rewind of ${pointText(atMs)}.`;
-      const reason = isFormer ? 'Rewound' : 'RewindInterrupted';
-      await trash.put(name, { cause: 'deleted', reason, note, claim }, isFormer ? name : `${volume}.interrupted`);
+      if (!isWanted(volume) || !volumes.get('', volume) || volumes.get('', name)) continue;
+      await this.retire(directory, volume, atMs).catch((error: unknown) => errors.push(error));
     }
+    if (errors.length > 0) throw errors[0];
+  }
+
+  /** Only the data of which the rewind has taken its point keeps the name by which it is offered again. */
+  private async retire(directory: string, volume: string, atMs: number): Promise<void> {
+    const { trash, volumes, claims } = this.deps;
+    const name = replacedName(volume, atMs);
+    const point = (await this.list()).find((one) => one.volume === volume && one.atMs === atMs);
+    const isFormer = point && (await this.subvolumes.isTakenOf(await this.pathOf(point), join(directory, name)));
+    const claim = originOf(volumes.get('', volume), claims);
+    const note = `The claim had this data ${isFormer ? 'before' : 'during'} the rewind of ${pointText(atMs)}.`;
+    const reason = isFormer ? 'Rewound' : 'RewindInterrupted';
+    await trash.put(name, { cause: 'deleted', reason, note, claim }, isFormer ? name : `${volume}.interrupted`);
   }
 
   private objectOf(volume: string): PersistentVolume {

@@ -22,7 +22,7 @@ export interface PointServerDeps {
   readonly points: LocalPoints;
   readonly disk: PoolPointDisk;
   readonly rewinder: Rewinder;
-  readonly keeper: Pick<PointKeeper, 'notePoint'>;
+  readonly keeper: Pick<PointKeeper, 'notePoint' | 'isUnscheduled'>;
 }
 
 const NO_ROOM = 'its node is short of room';
@@ -56,7 +56,8 @@ export function pointHandlers({
         const bytes = sizes[at];
         return { volume, atMs, cause, version, ...(bytes !== undefined && { bytes }) };
       });
-      return { points: listed, refusals, isShort: (await pool.hasBtrfs()) && isUnderPressure(await disk.room()) };
+      const isShort = (await pool.hasBtrfs()) && isUnderPressure(await disk.room());
+      return { points: listed, refusals, isShort, unscheduled: names.filter((one) => keeper.isUnscheduled(one)) };
     },
     async 'points.take'({ volumes: names, atMs, cause, version }) {
       if (!(await hasRoom())) throw new PoolError('ERR_POOL_FULL', NO_ROOM);

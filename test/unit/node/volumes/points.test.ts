@@ -50,6 +50,7 @@ describe('points', () => {
     assert.deepEqual(parsePoints('updates=5, keep=2d'), {
       type: 'on',
       settings: { updates: 5, scheduled: 9, keepMs: 48 * HOUR },
+      hasSchedule: false,
     });
     for (const text of ['', 'yes', 'keep=5', 'keep=0s', 'keep=91d', 'updates=11', 'updates=1h', 'scheduled=-1'])
       assert.equal(parsePoints(text).type, 'invalid', text);
