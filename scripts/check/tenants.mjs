@@ -11,6 +11,7 @@ const READS =
 /** By file: the number of other such reads, and why no namespace can harm another through them. */
 const ALLOWED = {
   'backups/controllers/clean-up.ts': [1, 'it collects the names of claims'],
+  'backups/controllers/path-restore.ts': [1, "an administrator's restore looks for the users of a path"],
   'backups/controllers/restore-controller.ts': [3, "the supervised step of an administrator's restore"],
   'federation/protection/readiness/rehearsal.ts': [2, 'the names of classes, and one sum of the requests of pods'],
   'federation/records/controller.ts': [4, 'its controller has one key for each namespace'],

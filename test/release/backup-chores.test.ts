@@ -54,7 +54,7 @@ describe('the backups of a Compose project', function () {
     });
     const bind = { type: 'bind', source: join(folder, 'db'), target: '/data' };
     const services = {
-      onpath: service({ ...bind, ...(isIncluded && { 'x-skein': { backup: true } }) }),
+      onpath: service({ ...bind, ...(!isIncluded && { 'x-skein': { backup: false } }) }),
       inclaim: service('data:/data', `${join(folder, 'exports')}:/exports:ro`),
       files: {
         ...service(`${join(folder, 'exports')}:/exports`),
@@ -99,20 +99,19 @@ describe('the backups of a Compose project', function () {
     await rm(folder, { recursive: true });
   });
 
-  it('say what they do not hold, and a copy does not start on it', async () => {
+  it('leave out a path by choice, and a copy does not start on it', async () => {
     const out = await skein('backup', 'schedule', '--to', server.place.url, ...server.flags, '--trial-cron', 'never');
-    assert.match(out, /it does not hold the path \S+\/db of shop/);
-    await until('status shows it', async () => /do not hold the path/.test(await skein('status')));
+    assert.match(out, /saved the objects, 1 path and 1 volume$/m);
     assert.match(
       await skein('backup', 'restore', 'shop', '--as', 'first'),
       /StatefulSet onpath is stopped: it shares the path/,
     );
     assert.equal(await rowsIn('first', 'inclaim'), '1000|0');
-    assert.doesNotMatch(await cluster.kubectlMust(1, ['-n', 'first', 'get', 'pods']), /onpath|files/);
+    assert.doesNotMatch(await cluster.kubectlMust(1, ['-n', 'first', 'get', 'pods']), /onpath/);
     await cluster.kubectlMust(1, ['delete', 'namespace', 'first', '--wait=false']);
   });
 
-  it('hold busy servers at one instant, and a path on request', async () => {
+  it('hold busy servers at one instant, and their paths', async () => {
     await up(true);
     await rowsIn('shop', 'onpath');
     for (const service of SERVERS) await inside('shop', service, 'sh', '-c', `(${LOAD}) >/dev/null 2>&1 &`);
@@ -120,10 +119,9 @@ describe('the backups of a Compose project', function () {
       const values = await Promise.all(SERVERS.map((one) => sql('shop', one, 'select max(v) from rows')));
       return values.every((value) => Number(value) > 1);
     });
-    assert.match(await skein('backup', 'run'), /^backup \S+: saved the objects, 1 path and 1 volume$/m);
+    assert.match(await skein('backup', 'run'), /^backup \S+: saved the objects, 2 paths and 1 volume$/m);
     for (const service of SERVERS) await inside('shop', service, 'touch', '/tmp/stop');
-    assert.match(await skein('backup', 'accept'), /^accepted without a backup: the path \S+\/exports of shop\n$/);
-    await until('status shows nothing', async () => !/do not hold/.test(await skein('status')));
+    assert.equal(await skein('backup', 'accept'), 'there is nothing to accept\n');
     await skein('backup', 'run', '--trial');
   });
 

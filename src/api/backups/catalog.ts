@@ -52,6 +52,8 @@ export interface Manifest extends BackupName {
   readonly images?: Part;
   /** Absent in the backups of earlier releases. */
   readonly unsaved?: readonly UnsavedData[];
+  /** Some of {@link unsaved} was not left out by choice. */
+  readonly isLacking?: boolean;
   readonly problems: readonly Problem[];
 }
 
@@ -68,7 +70,10 @@ export interface StoredBackup extends BackupName {
   readonly parts: readonly string[];
   /** The file names of the parts. Only the manifest records which of them are complete. */
   readonly files: readonly string[];
+  /** It has all that a backup could save, so retention and restores prefer no other. */
   readonly complete: boolean;
+  /** Pods write data that it could not save, so users are not told that it is complete. */
+  readonly isLacking?: boolean;
   /** The namespaces that had a problem, if the backup has all of every other one. */
   readonly affected: readonly string[];
 }
@@ -109,9 +114,17 @@ function affectedTags(problems: readonly Problem[]): string[] {
   return Array.from(namespaces, (namespace) => AFFECTED + namespace);
 }
 
+/** Beside `incomplete`: nothing has failed, so another attempt would lack the same. */
+const LACKING = 'lacking';
+
+function stateTags({ problems, isLacking }: Manifest): string[] {
+  if (!problems.every(({ isWarning }) => isWarning)) return ['incomplete'];
+  return isLacking ? ['incomplete', LACKING] : ['complete'];
+}
+
 export const manifestTags = (manifest: Manifest): string[] => [
   ...nameTags(manifest),
-  manifest.problems.every(({ isWarning }) => isWarning) ? 'complete' : 'incomplete',
+  ...stateTags(manifest),
   `parts=${partsOf(manifest).length}`,
   ...affectedTags(manifest.problems),
 ];
@@ -136,9 +149,11 @@ export function backupsIn(snapshots: readonly ResticSnapshot[]): StoredBackup[] 
     const parts = members.filter(({ tags }) => tags.includes('part')).map(({ id }) => id);
     const files = members.flatMap(({ tags, paths = [] }) => (tags.includes('part') ? paths : [])).map(baseName);
     const claimed = last && parts.length >= Number(valueOf(last, 'parts')) ? last.tags : [];
-    const complete = claimed.includes('complete');
+    const state = claimed.includes(LACKING)
+      ? { complete: true, isLacking: true }
+      : { complete: claimed.includes('complete') };
     const affected = claimed.filter((tag) => tag.startsWith(AFFECTED)).map((tag) => tag.slice(AFFECTED.length));
-    return { ...name, timeMs: timeOfBackup(name.id), manifest: last?.id, parts, files, complete, affected };
+    return { ...name, timeMs: timeOfBackup(name.id), manifest: last?.id, parts, files, ...state, affected };
   });
   return backups.sort((a, b) => compareText(b.id, a.id));
 }
@@ -146,12 +161,13 @@ export function backupsIn(snapshots: readonly ResticSnapshot[]): StoredBackup[] 
 export const listed = (backups: readonly StoredBackup[]): ListedBackup[] =>
   backups
     .filter(({ manifest }) => manifest !== undefined)
-    .map(({ id, timeMs, cluster, schedule, complete, affected }) => ({
+    .map(({ id, timeMs, cluster, schedule, complete, isLacking, affected }) => ({
       id,
       time: rfc3339(timeMs),
       cluster,
       schedule,
-      complete,
+      complete: complete && !isLacking,
+      ...(isLacking && { problemsIn: 'data that it cannot hold' }),
       ...(affected.length > 0 && { problemsIn: someOf(affected, 3) }),
     }));
 

@@ -1,12 +1,13 @@
 /**
- * The paths of machines that pods ask to have backed up. Only a pod can ask, and not a template: admission has let that
- * pod write to the path, so a backup gives its namespace nothing that it could not reach. Pure.
+ * The paths of machines that backups hold: those that pods write to, unless they are the system's or were left out by
+ * choice. A template is not enough: admission has let a pod write to the path, so a backup gives its namespace nothing
+ * that it could not reach. Pure.
  */
 import { createHash } from 'node:crypto';
 import { posix } from 'node:path';
 import type { KubeObject } from '../object.js';
 import { PERSISTENTVOLUMECLAIMS } from '../resource.js';
-import type { PersistentVolumeClaim, Pod, PodSpec, PodTemplateSpec } from '../types/core-v1.js';
+import type { PersistentVolumeClaim, Pod, PodSpec, PodTemplateSpec, Volume } from '../types/core-v1.js';
 import { BACKUP_ANNOTATION, type SavedPath } from './resources.js';
 import { unboundClaim } from './restored-claims.js';
 import { containersIn, hostPathOf, podOf, writtenVolumes } from './workloads.js';
@@ -21,9 +22,65 @@ export interface HostPath {
 
 export const isWithin = (path: string, directory: string): boolean => `${path}/`.startsWith(`${directory}/`);
 
-export function includedPathsOf({ metadata, spec }: PodTemplateSpec): string[] {
-  const names = metadata?.annotations?.[BACKUP_ANNOTATION.hostPaths]?.split(',').map((name) => name.trim());
-  return names ? writtenVolumes(spec).flatMap((one) => (names.includes(one.name) && hostPathOf(one)) || []) : [];
+/** Paths that every machine has, and that hold no user's data. */
+const SYSTEM_TREES = [
+  '/dev',
+  '/proc',
+  '/sys',
+  '/run',
+  '/var/run',
+  '/var/log',
+  '/boot',
+  '/lib',
+  '/usr/bin',
+  '/usr/lib',
+  '/usr/share/zoneinfo',
+  '/etc/cni',
+  '/opt/cni',
+  '/tmp/.X11-unix',
+  '/var/lib/kubelet',
+  '/var/lib/docker',
+  '/var/lib/containerd',
+  '/var/lib/containers',
+];
+const SYSTEM_FILES = ['localtime', 'timezone', 'hosts', 'hostname', 'resolv.conf', 'machine-id', 'os-release'];
+/** What is below these may be a user's. */
+const SYSTEM_PATHS = new Set([
+  '/',
+  '/etc',
+  '/tmp',
+  '/usr',
+  '/var',
+  '/var/lib',
+  ...SYSTEM_FILES.map((one) => `/etc/${one}`),
+]);
+const REMOVABLE_DISKS = '/run/media';
+const SPECIAL_TYPES = ['Socket', 'CharDevice', 'BlockDevice'];
+
+export function holdsData(volume: Volume): boolean {
+  const path = hostPathOf(volume);
+  if (path === undefined) return true;
+  if (path.endsWith('.sock') || SPECIAL_TYPES.includes(volume.hostPath?.type ?? '') || SYSTEM_PATHS.has(path))
+    return false;
+  return isWithin(path, REMOVABLE_DISKS) || !SYSTEM_TREES.some((one) => isWithin(path, one));
+}
+
+const isNamedIn = ({ metadata }: PodTemplateSpec, annotation: string, { name }: Volume): boolean =>
+  metadata?.annotations?.[annotation]?.split(',').some((one) => one.trim() === name) ?? false;
+
+export const isSkippedBy = (pod: PodTemplateSpec, volume: Volume): boolean =>
+  isNamedIn(pod, BACKUP_ANNOTATION.skipHostPaths, volume);
+
+/** Whether an administrator has accepted that a path of a namespace has no backup. */
+export type IsAccepted = (path: string) => boolean;
+
+/** A pod that names a path gets it saved, even if that is the system's or was accepted. */
+export function includedPathsOf(pod: PodTemplateSpec, isAccepted: IsAccepted = () => false): string[] {
+  return writtenVolumes(pod.spec).flatMap((volume) => {
+    const path = hostPathOf(volume);
+    if (path === undefined || isSkippedBy(pod, volume)) return [];
+    return isNamedIn(pod, BACKUP_ANNOTATION.hostPaths, volume) || (holdsData(volume) && !isAccepted(path)) ? path : [];
+  });
 }
 
 function claimNameOf(node: string, path: string): string {
@@ -37,12 +94,12 @@ function claimNameOf(node: string, path: string): string {
 }
 
 /** Each path once, and none that is inside another. `pods` are those of one namespace. */
-export function hostPathsOf(pods: readonly Pod[]): HostPath[] {
+export function hostPathsOf(pods: readonly Pod[], isAccepted?: IsAccepted): HostPath[] {
   const all = new Map<string, HostPath>();
   for (const pod of pods) {
     const [{ namespace = '' }, node] = [pod.metadata, pod.spec?.nodeName];
     if (!node || pod.status?.phase === 'Failed') continue;
-    for (const path of includedPathsOf(pod))
+    for (const path of includedPathsOf(pod, isAccepted))
       all.set(`${node}:${path}`, { namespace, node, path, claim: claimNameOf(node, path) });
   }
   const isInner = (node: string, path: string): boolean =>
@@ -56,10 +113,13 @@ export function homeOf({ node, path }: SavedPath, saved: readonly SavedPath[], p
   return present && more.length === 0 && saved.filter((one) => one.path === path).length === 1 ? present.node : node;
 }
 
+/** Whether the pod mounts the path, or something inside it. */
+export const mountsPath = (spec: PodSpec | undefined, path: string): boolean =>
+  (spec?.volumes ?? []).some((one) => isWithin(hostPathOf(one) ?? '', path));
+
 /** Whether the pod mounts the path, something inside it, or a directory around it for writing. */
 export const usesPath = (spec: PodSpec | undefined, path: string): boolean =>
-  (spec?.volumes ?? []).some((one) => isWithin(hostPathOf(one) ?? '', path)) ||
-  writtenVolumes(spec).some((one) => one.hostPath && isWithin(path, hostPathOf(one) ?? ''));
+  mountsPath(spec, path) || writtenVolumes(spec).some((one) => one.hostPath && isWithin(path, hostPathOf(one) ?? ''));
 
 /** Room for the files, and for what a rehearsal adds to them. */
 export const claimBytesFor = ({ bytes }: SavedPath): number => Math.ceil((1.5 * bytes) / 2 ** 30) * 2 ** 30;

@@ -50,6 +50,7 @@ export class BackupError extends Error {
       | 'ERR_RESTIC_MISSING'
       | 'ERR_RESTIC_TIMEOUT'
       | 'ERR_NO_REPOSITORY'
+      | 'ERR_NO_DATA'
       | 'ERR_NO_ROOM'
       | 'ERR_PATH_REFUSED'
       | 'ERR_UNSUPPORTED'
@@ -99,7 +100,7 @@ export interface Run {
   /** The annotation's value when it began. */
   readonly request?: string;
   readonly endTime?: string;
-  /** Runs in a row that did not succeed, this one included. */
+  /** Runs in a row that did not succeed, this one included. Lacking data that cannot be saved does not count. */
   readonly failures?: number;
   /** For a successful run, the number of claims that had a problem; `message` describes it. */
   readonly warnings?: number;
@@ -120,7 +121,7 @@ export interface UnsavedData {
   readonly namespace: string;
   /** Such as `the path /srv/db`. */
   readonly what: string;
-  /** It is a claim with the annotation to skip it, so it needs no further consent. */
+  /** An annotation says to skip it, so it needs no further consent. */
   readonly isSkipped?: boolean;
 }
 

@@ -30,8 +30,12 @@ const CLAIM = 'the claim ';
 
 export const claimText = (name: string): string => `${CLAIM}${name}`;
 
+export const pathText = (path: string): string => `the path ${path}`;
+
 export function skippedClaims(backup: string, unsaved: readonly UnsavedData[]): SkippedClaims {
-  const all = unsaved.filter((one) => one.isSkipped).map((one) => `${one.namespace}/${one.what.slice(CLAIM.length)}`);
+  const all = unsaved
+    .filter((one) => one.isSkipped && one.what.startsWith(CLAIM))
+    .map((one) => `${one.namespace}/${one.what.slice(CLAIM.length)}`);
   return { backup, claims: all.slice(0, MAX_SKIPPED), ...(all.length > MAX_SKIPPED && { isPartial: true }) };
 }
 
@@ -55,8 +59,12 @@ export const unsavedText = ({ namespace, what }: UnsavedData): string => `${oneL
 export const acceptedBy = ({ metadata }: BackupSchedule): string[] =>
   metadata.annotations?.[BACKUP_ANNOTATION.accepted]?.split('\n').filter(Boolean) ?? [];
 
-export function unacceptedBy(schedule: BackupSchedule, unsaved = schedule.status?.unsaved ?? []): UnsavedData[] {
-  const accepted = new Set(acceptedBy(schedule));
+export const unacceptedBy = (schedule: BackupSchedule, unsaved = schedule.status?.unsaved ?? []): UnsavedData[] =>
+  unchosen(unsaved, acceptedBy(schedule));
+
+/** What a backup lacks although nobody has chosen that. */
+export function unchosen(unsaved: readonly UnsavedData[], acceptedTexts: readonly string[]): UnsavedData[] {
+  const accepted = new Set(acceptedTexts);
   return unsaved.filter((one) => !one.isSkipped && !accepted.has(unsavedText(one)));
 }
 
@@ -68,7 +76,8 @@ export function scheduleWarnings({ metadata, spec, status = {} }: BackupSchedule
   return [
     invalid,
     lastRun?.result === 'Failed' && `the last backup failed: ${lastRun.message}`,
-    lastRun?.result === 'Incomplete' && `the last backup is incomplete: ${lastRun.message}`,
+    // What it lacks without a failure is a problem of its own, which ends when it is accepted.
+    lastRun?.result === 'Incomplete' && lastRun.failures !== 0 && `the last backup is incomplete: ${lastRun.message}`,
     Boolean(lastRun?.warnings) && `the last backup ${lastRun?.message}`,
     lastTrial?.result === 'Failed' && `the last trial restore failed: ${lastTrial.message}`,
     Boolean(lastTrial?.warnings) && `the last trial ${lastTrial?.message}`,

@@ -54,6 +54,7 @@ export const BACKUP_METHODS = {
   /** Sends the files of a directory of the machine. */
   'archives.savePath': {
     ...ARCHIVE,
+    errors: { ...ARCHIVE.errors, ERR_NO_DATA: 410 },
     route: 'POST /skein/v1/path-archives/save',
     parameters: { path: text },
     body: 'json',

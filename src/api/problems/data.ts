@@ -135,11 +135,11 @@ export const unsavedProblems = ({ list }: World): Problem[] =>
       rule: 'DataNotBackedUp',
       about: subjectOf('BackupSchedule', schedule),
       severity: 'warning',
-      summary: 'leaves out data that pods write',
+      summary: 'makes incomplete backups',
       cause: `Its backups do not hold ${someOf(texts, 5)}.`,
       remedy:
-        'Include a path with `x-skein: {backup: true}` on its Compose mount, or the annotation backup.skein.dev/host-paths ' +
-        `on its pod, and run \`skein backup run\`. To go without a backup, run \`${command}\`; --dry-run lists all.`,
+        "Keep that data in one of skein's volumes, or in a directory that a running service mounts, " +
+        `and run \`skein backup run\`. To go without a backup, run \`${command}\`; --dry-run lists all.`,
     });
   });
 

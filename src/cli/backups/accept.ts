@@ -1,4 +1,4 @@
-/** `skein backup accept`: ends the warning about data that backups do not hold. */
+/** `skein backup accept`: lets backups be complete without the data that they cannot hold. */
 import type { Command } from 'commander';
 import { BACKUP_ANNOTATION, BACKUPSCHEDULES } from '../../api/backups/resources.js';
 import { acceptedBy, unacceptedBy, unsavedText } from '../../api/backups/summary.js';
@@ -16,7 +16,7 @@ export function configureAccept(command: Command, context: CliContext): void {
   command
     .summary('Accept that backups do not hold some data')
     .description(
-      'Accept that the writable data which the last backup lists as not held has no backup. `skein status` then warns only about data that appears later.',
+      'Accept that the writable data which the last backup lists as not held has no backup. Later backups are complete without it.',
     )
     .argument('[namespace]', 'Accept only the data of this namespace')
     .option('--schedule <name>', 'Name of the schedule (default: the only one)')

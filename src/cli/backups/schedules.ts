@@ -1,6 +1,6 @@
 /** Finds BackupSchedules, and follows their runs. */
 import { BACKUP_ANNOTATION, BACKUPSCHEDULES, type BackupSchedule } from '../../api/backups/resources.js';
-import { unacceptedBy, unsavedText } from '../../api/backups/summary.js';
+import { unacceptedBy } from '../../api/backups/summary.js';
 import { isNotFound } from '../../api/errors.js';
 import type { KubeObject, Stored } from '../../api/object.js';
 import type { ResourceRef } from '../../api/resource.js';
@@ -78,11 +78,9 @@ export async function awaitRun(
     return hasEnded ? { ...run, unsaved: isTrial ? [] : unacceptedBy(current) } : undefined;
   });
   const what = isTrial ? `trial restore${backup ? ` of ${backup}` : ''}` : `backup ${backup}`;
-  if (result !== 'Succeeded')
-    throw new CliError(`${what} ${result === 'Failed' ? 'failed' : 'is incomplete'}: ${printable(message)}`);
+  if (result === 'Failed') throw new CliError(`${what} failed: ${printable(message)}`);
+  const advice = unsaved.length > 0 ? '. To go without the data that it cannot hold, run `skein backup accept`' : '';
+  if (result !== 'Succeeded') throw new CliError(`${what} is incomplete: ${printable(message)}${advice}`);
   if (warnings) context.stderr.write(`Warning: ${what}: ${printable(message)}\n`);
   else context.stdout.write(`${what}: ${printable(message)}\n`);
-  for (const one of unsaved) context.stderr.write(`Warning: it does not hold ${printable(unsavedText(one))}\n`);
-  if (unsaved.length > 0)
-    context.stderr.write('`skein status` says how to include that data, or to accept its absence\n');
 }

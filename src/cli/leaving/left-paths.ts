@@ -1,6 +1,5 @@
 /** The data in paths of a machine, which a removal cannot move. Pure. */
-import { hostPathsOf, isWithin } from '../../api/backups/host-paths.js';
-import { holdsData } from '../../api/backups/unsaved-data.js';
+import { holdsData, hostPathsOf, isWithin } from '../../api/backups/host-paths.js';
 import { hostPathOf, writtenVolumes } from '../../api/backups/workloads.js';
 import type { Stored } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
@@ -19,7 +18,7 @@ export function leftPaths(pods: readonly Stored<Pod>[]): string[] {
         .map((path) => {
           const claim = included.find((one) => isWithin(path, one.path))?.claim;
           const advice = claim
-            ? `When its pod runs on another machine, \`skein backup restore ${namespace}/${claim} --replace\` fills it there`
+            ? `When its pod runs on another machine, \`skein backup restore ${namespace}/${claim} --replace\` fills it there from a backup. Without one, copy it yourself`
             : 'Its pod does not include it in backups, so copy it yourself';
           return `the path ${path} of ${namespace} stays on ${pod.spec?.nodeName}. ${advice}`;
         });

@@ -136,5 +136,13 @@ describe('a plain directory', function () {
       for (const path of [join(data, 'linked'), folder, join(folder, 'skein/new'), join(data, 'inner'), 'relative'])
         await assert.rejects(load(path, true, Buffer.of()), { code: 'ERR_VOLUME_REFUSED' }, path);
     });
+
+    it("has no data to save if it is missing, a pipe or skein's own, but a file is refused", async () => {
+      sh('ln -s ../skein/volumes inner; mkfifo fifo');
+      const directories = new HostDirectories({ clock: new ManualClock(), command, pool }, filler);
+      for (const path of ['absent', 'fifo', 'inner'])
+        await assert.rejects(directories.source(join(data, path)), { code: 'ERR_NO_DATA' }, path);
+      await assert.rejects(directories.source(join(data, 'linked')), { code: 'ERR_VOLUME_REFUSED' });
+    });
   });
 });

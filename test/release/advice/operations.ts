@@ -59,14 +59,17 @@ export const operations: Suite = {
       fix: `printed 'kubectl uncordon'; ${ROLLED_OUT}`,
     },
     {
-      when: 'a pod writes to a path that is not backed up',
+      when: 'a pod writes to a single file of its machine',
       provoke: (site) =>
         site.shell(
-          `${app(MOUNT, { volumes: [{ name: 'data', hostPath: { path: `${site.folder}/files`, type: 'DirectoryOrCreate' } }] })}
-          skein backup schedule --to ${site.backups.place.url} ${site.backups.flags.join(' ')} --trial-cron never`,
+          `${app(MOUNT, { volumes: [{ name: 'data', hostPath: { path: `${site.folder}/files`, type: 'FileOrCreate' } }] })}
+          ${ROLLED_OUT}! skein backup schedule --to ${site.backups.place.url} ${site.backups.flags.join(' ')} --trial-cron never`,
         ),
-      expect: { DataNotBackedUp: [/the path \S+\/files of default/, /go without a backup/] },
-      fix: "printed 'skein backup accept'",
+      expect: {
+        DataNotBackedUp: [/the path \S+\/files of default/, /go without a backup/],
+        BackupProblem: [/it is not a directory/, /Then run/],
+      },
+      fix: "printed 'skein backup accept'; skein backup run",
     },
     {
       when: 'backups are suspended',

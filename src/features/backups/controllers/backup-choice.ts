@@ -6,6 +6,7 @@ import {
   type Problem,
   type StoredBackup,
 } from '../../../api/backups/catalog.js';
+import { isWithin } from '../../../api/backups/host-paths.js';
 import { BackupError, type BackupRestoreSpec } from '../../../api/backups/resources.js';
 import type { OpenTarget } from './actions.js';
 import { firstFew } from './clean-up.js';
@@ -32,6 +33,18 @@ const has = ({ namespaces, volumes, paths = [] }: Manifest, { namespace = '', cl
     ? namespaces.includes(namespace)
     : [...volumes, ...paths].some((one) => one.namespace === namespace && one.claim === claim);
 
+/** An older backup without warnings may only owe that to never having tried the paths of the newer one. */
+function isBetter(older: Manifest, newer: Manifest, spec: BackupRestoreSpec): boolean {
+  if (spec.claim !== undefined) return true;
+  const pathsIn = ({ paths = [] }: Manifest) => paths.filter(({ namespace }) => namespace === spec.namespace);
+  const had = pathsIn(older);
+  const holds = (path: string, claim?: string) => had.some((one) => one.claim === claim || isWithin(path, one.path));
+  return (
+    pathsIn(newer).every(({ path }) => holds(path)) &&
+    problemsOf(newer, spec).some(({ path, claim }) => path === undefined || holds(path, claim))
+  );
+}
+
 /**
  * Takes the named backup, else the newest that has everything requested without a warning, else the newest that has it
  * with warnings. Throws {@link BackupError}.
@@ -55,7 +68,9 @@ export async function chooseBackup(target: OpenTarget, cluster: string, spec: Ba
     const manifest = await target.manifestOf(backup);
     const hasIt = has(manifest, spec);
     const problems = problemsOf(manifest, spec);
-    if (hasIt && (named !== undefined || problems.length === 0)) return choiceAt(at, backup, manifest);
+    const isGood = problems.length === 0 && (!withWarnings || isBetter(manifest, withWarnings.manifest, spec));
+    if (hasIt && (named !== undefined || isGood)) return choiceAt(at, backup, manifest);
+    if (hasIt && withWarnings && problems.length === 0) return withWarnings;
     if (hasIt && problems.every(({ isWarning }) => isWarning)) withWarnings ??= choiceAt(at, backup, manifest);
     const why = problems.length > 0 ? firstFew(problems.map(problemText)) : `it does not have ${what}`;
     reasons.push(`the newer backup ${backup.id} was passed over: ${why}`);

@@ -1,7 +1,8 @@
 /**
  * Runs one backup: the objects as of one revision, then each volume and path that they name, then the registry's
  * images. A part that fails does not stop the others. Problems that a namespace's users can cause at will (a failing
- * command, a claim that is deleted or Lost) are only warnings.
+ * command, a claim that is deleted or Lost) are only warnings. Written data that cannot be saved is listed, and keeps
+ * the backup from being called complete until somebody has chosen to go without it.
  */
 import type { Stored } from '../../../api/object.js';
 import { noteWarning } from '../../../api/backups/archive-note.js';
@@ -19,7 +20,8 @@ import {
   type SavedPath,
   type UnsavedData,
 } from '../../../api/backups/resources.js';
-import { omissionsOf } from '../../../api/backups/unsaved-data.js';
+import { claimText, pathText, unchosen } from '../../../api/backups/summary.js';
+import { acceptedIn, omissionsOf } from '../../../api/backups/unsaved-data.js';
 import { writtenVolumes } from '../../../api/backups/workloads.js';
 import { fromFirst, sourcesOf } from '../../../api/backups/volume-sources.js';
 import { isNotFound } from '../../../api/errors.js';
@@ -81,6 +83,7 @@ export class BackupRun {
   private readonly volumes: SavedVolume[] = [];
   private readonly paths: SavedPath[] = [];
   private readonly problems: Problem[] = [];
+  private readonly unsaved: UnsavedData[] = [];
   /** Why each pod's command failed, by pod uid. Each command runs once, however many claims the pod has. */
   private readonly hooks = new Map<string, string | undefined>();
   /** By node and volume, the snapshots that are saved in place of volumes. */
@@ -92,6 +95,8 @@ export class BackupRun {
   constructor(
     private readonly deps: BackupRunDeps,
     private readonly name: BackupName,
+    /** The data that an administrator has accepted to go without. */
+    private readonly accepted: readonly string[] = [],
   ) {}
 
   async run(withKeys: boolean): Promise<Manifest> {
@@ -105,7 +110,8 @@ export class BackupRun {
       this.problems.push({ namespace: metadata.name ?? '', message, isWarning: true });
     }
     await this.saveClaims(capture.objects);
-    const unsaved = await this.savePaths(capture.objects);
+    await this.savePaths(capture.objects);
+    const { unsaved } = this;
     const images = await this.saveImages(capture.objects);
     const manifest: Manifest = {
       format: 1,
@@ -115,6 +121,7 @@ export class BackupRun {
       ...(this.paths.length > 0 && { paths: this.paths }),
       ...(images ? { images } : {}),
       unsaved,
+      ...(unchosen(unsaved, this.accepted).length > 0 && { isLacking: true }),
       problems: this.problems,
     };
     await capture.commit(manifest);
@@ -139,19 +146,45 @@ export class BackupRun {
     }
   }
 
-  /** Resolves with the writable data that the backup does not hold. */
-  private async savePaths(objects: readonly StoredObject[]): Promise<readonly UnsavedData[]> {
+  private async savePaths(objects: readonly StoredObject[]): Promise<void> {
     const included: HostPath[] = [];
-    for (const pods of groupBy(objectsOf<Stored<Pod>>(objects, PODS), ({ metadata }) => metadata.namespace).values()) {
-      for (const path of hostPathsOf(pods)) {
+    const byNamespace = groupBy(objectsOf<Stored<Pod>>(objects, PODS), ({ metadata }) => metadata.namespace);
+    for (const [namespace, pods] of byNamespace) {
+      for (const path of hostPathsOf(pods, acceptedIn(this.accepted, namespace))) {
         included.push(path);
         await this.savePath(path, pods);
       }
     }
-    const { unsaved, unreached } = omissionsOf(objects, included);
-    const message = 'it was not saved, because no pod that asks for it is on a node';
-    for (const one of unreached) this.problems.push({ ...one, message, isWarning: true });
-    return unsaved;
+    const resting = omissionsOf(objects, included, this.accepted).unreached;
+    for (const { namespace, node, path, claim } of resting.length > 0 ? await this.earlierPaths() : []) {
+      const isWanted = resting.some((one) => one.namespace === namespace && one.path === path);
+      if (!isWanted || included.some((one) => one.namespace === namespace && one.claim === claim)) continue;
+      included.push({ namespace, node, path, claim });
+      await this.savePath({ namespace, node, path, claim }, []);
+    }
+    const { unsaved, unreached } = omissionsOf(objects, included, this.accepted);
+    this.unsaved.push(...unsaved);
+    const message = 'it was not saved, because no pod that writes to it is on a node';
+    for (const one of unreached) {
+      this.problems.push({ ...one, message, isWarning: true });
+      this.lack(one.namespace, pathText(one.path));
+    }
+  }
+
+  /** The paths of the last backup. A pod has shown where each is, so it can be saved while its service is stopped. */
+  private async earlierPaths(): Promise<readonly SavedPath[]> {
+    const { target, signal } = this.deps;
+    const { cluster, schedule } = this.name;
+    try {
+      const last = (await target.list()).find(
+        (one) => one.cluster === cluster && one.schedule === schedule && one.complete,
+      );
+      return (last && (await target.manifestOf(last)).paths) ?? [];
+    } catch {
+      // error-exempt: the paths are reported as not saved.
+      signal.throwIfAborted();
+      return [];
+    }
   }
 
   private async savePath(wanted: HostPath, pods: readonly Stored<Pod>[]): Promise<void> {
@@ -169,17 +202,27 @@ export class BackupRun {
         target.savePath(this.name, wanted, overdue),
       );
       this.paths.push({ ...wanted, ...part });
+      if (note?.hasMounts) this.lack(namespace, `what is mounted inside ${pathText(path)}`);
       const hasCompany = users.some(
         (pod) =>
-          includedPathsOf(pod).some((other) => !isWithin(other, path)) ||
+          includedPathsOf(pod, acceptedIn(this.accepted, namespace)).some((other) => !isWithin(other, path)) ||
           writtenVolumes(pod.spec).some(({ persistentVolumeClaim }) => persistentVolumeClaim),
       );
       const flaw = flawOf(note, hasCompany);
       if (flaw !== undefined) tell(flaw);
     } catch (error) {
       signal.throwIfAborted();
-      tell(`it was not saved: ${errorText(error)}`, hasBackupCode(error, 'ERR_PATH_REFUSED'));
+      if (hasBackupCode(error, 'ERR_NO_DATA') && users.length > 0) return;
+      // Without a pod, nothing says that its machine still exists.
+      const isFinal = hasBackupCode(error, 'ERR_PATH_REFUSED') || users.length === 0;
+      if (isFinal) this.lack(namespace, pathText(path));
+      tell(`it was not saved: ${errorText(error)}`, isFinal);
     }
+  }
+
+  private lack(namespace: string, what: string): void {
+    if (!this.unsaved.some((one) => one.namespace === namespace && one.what === what))
+      this.unsaved.push({ namespace, what });
   }
 
   private async saveGroup(group: ClaimGroup): Promise<void> {
@@ -270,8 +313,9 @@ export class BackupRun {
     if (flaw !== undefined) this.warn(saved, flaw);
     if (source.warning !== undefined) this.warn(saved, source.warning);
     // A pod can cause this, so it must not spoil the backup for other namespaces.
-    if (saved.status?.conditions?.some(({ type }) => type === NESTED_SUBVOLUMES))
-      this.warn(saved, `its archive is incomplete: ${NESTED_TEXT}`);
+    if (!saved.status?.conditions?.some(({ type }) => type === NESTED_SUBVOLUMES)) return;
+    this.warn(saved, `its archive is incomplete: ${NESTED_TEXT}`);
+    this.lack(namespace, `the btrfs subvolumes in ${claimText(claim)}`);
   }
 
   private saveVolume(job: VolumeJob): Promise<NotedPart> {

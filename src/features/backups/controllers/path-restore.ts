@@ -1,6 +1,6 @@
 /** Puts saved paths back onto their machines, before any workload that uses them is created or started again. */
 import type { Manifest } from '../../../api/backups/catalog.js';
-import { homeOf, usesPath } from '../../../api/backups/host-paths.js';
+import { homeOf, mountsPath, usesPath } from '../../../api/backups/host-paths.js';
 import { hasBackupCode, type SavedPath } from '../../../api/backups/resources.js';
 import { NODES, PODS } from '../../../api/resource.js';
 import { errorText } from '../../../base/log.js';
@@ -18,14 +18,21 @@ export const asClaimAdvice = ({ namespace, claim }: SavedPath, backup: string): 
 export async function pathsToLoad(client: Client, manifest: Manifest, namespace: string) {
   const saved = (manifest.paths ?? []).filter((one) => one.namespace === namespace);
   if (saved.length === 0) return [];
-  const pods = (await client.list(PODS, { namespace })).items;
+  const all = (await client.list(PODS)).items;
+  const pods = all.filter(({ metadata }) => metadata.namespace === namespace);
   const nodes = (await client.list(NODES)).items.filter(holdsVolumes);
   return saved.map((one) => {
     const node = homeOf(one, saved, pods);
+    const running = all.filter((pod) => pod.spec?.nodeName === node && !isPodTerminated(pod));
+    const neighbour = running.find(
+      ({ metadata, spec }) => metadata.namespace !== namespace && mountsPath(spec, one.path),
+    );
     return {
       saved: { ...one, node },
       isReachable: nodes.some(({ metadata }) => metadata.name === node),
-      isInUse: pods.some((pod) => pod.spec?.nodeName === node && !isPodTerminated(pod) && usesPath(pod.spec, one.path)),
+      isInUse: neighbour !== undefined || running.some((pod) => pods.includes(pod) && usesPath(pod.spec, one.path)),
+      /** A pod of another namespace, which would go on writing to the directory after that is renamed. */
+      neighbour: neighbour && `${neighbour.metadata.namespace}/${neighbour.metadata.name}`,
     };
   });
 }

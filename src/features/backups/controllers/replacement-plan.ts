@@ -67,6 +67,11 @@ export async function planReplacement(client: Client, restore: Stored<BackupRest
     throw new BackupError(`backup ${manifest.id} has no data to replace this with`);
   for (const { saved: path } of paths.filter(({ isReachable }) => !isReachable))
     throw new BackupError(`${pathText(path)}: the node is not ready; ${asClaimAdvice(path, manifest.id)}`);
+  for (const { saved: path, neighbour } of paths)
+    if (neighbour !== undefined)
+      throw new BackupError(
+        `${pathText(path)}: pod ${neighbour} uses it too. Stop that first, or replace single claims`,
+      );
   const volumes = (await client.list(PERSISTENTVOLUMES)).items;
   const dataOf = claimClassifier(volumes);
   const present = (await client.list(PERSISTENTVOLUMECLAIMS, { namespace })).items.filter(

@@ -14,7 +14,7 @@ import {
   type BackupScheduleStatus,
   type Run,
 } from '../../../api/backups/resources.js';
-import { skippedClaims, unacceptedBy } from '../../../api/backups/summary.js';
+import { acceptedBy, skippedClaims, unacceptedBy, unsavedText } from '../../../api/backups/summary.js';
 import { counted, oneLine } from '../../../api/problems/text.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
@@ -39,7 +39,11 @@ const SETTLE_MS = 10_000;
 const FIELD = { backup: 'lastRun', trial: 'lastTrial' } as const;
 const REASON = { backup: 'Backup', trial: 'TrialRestore' } as const;
 
-type Outcome = Pick<Run, 'result' | 'message' | 'backup' | 'warnings'> & { readonly status?: BackupScheduleStatus };
+type Outcome = Pick<Run, 'result' | 'message' | 'backup' | 'warnings'> & {
+  readonly status?: BackupScheduleStatus;
+  /** It is incomplete although nothing has failed, so it is not retried. */
+  readonly isLacking?: boolean;
+};
 
 const update = ({ client }: BackupControllerDeps, schedule: Stored<BackupSchedule>, status: BackupScheduleStatus) =>
   writeStatus(client, BACKUPSCHEDULES, schedule, status);
@@ -104,9 +108,14 @@ export function scheduleController(deps: BackupControllerDeps, informer: Informe
     }
   }
 
-  async function finish(schedule: Stored<BackupSchedule>, kind: RunKind, run: Run, { status, ...outcome }: Outcome) {
+  async function finish(
+    schedule: Stored<BackupSchedule>,
+    kind: RunKind,
+    run: Run,
+    { status, isLacking, ...outcome }: Outcome,
+  ) {
     const isGood = outcome.result === 'Succeeded';
-    const failures = isGood ? 0 : (run.failures ?? 0) + 1;
+    const failures = isGood || isLacking ? 0 : (run.failures ?? 0) + 1;
     await update(deps, schedule, {
       ...status,
       [FIELD[kind]]: { ...run, ...outcome, endTime: rfc3339(clock.nowMs()), failures },
@@ -132,11 +141,11 @@ function outcomeOf(manifest: Manifest, schedule: BackupSchedule, { startTime }: 
   const failure = failureIn(problems);
   if (failure !== undefined) return { result: 'Incomplete', message: failure, status: { unsaved } };
   const saved = `saved the objects${images ? ', the images' : ''}${paths.length > 0 ? `, ${counted(paths.length, 'path')}` : ''} and ${counted(volumes.length, 'volume')}`;
-  return {
-    result: 'Succeeded',
-    status: { lastGoodBackup: id, lastGoodTime: startTime, lastGoodSkipped: skippedClaims(id, all), unsaved },
-    ...withWarnings(saved, problems),
-  };
+  const status = { lastGoodBackup: id, lastGoodTime: startTime, lastGoodSkipped: skippedClaims(id, all), unsaved };
+  const lacking = unacceptedBy(schedule, all).map(unsavedText);
+  if (lacking.length === 0) return { result: 'Succeeded', status, ...withWarnings(saved, problems) };
+  const text = `${saved}, but not ${firstFew(lacking, ', ')}`;
+  return { result: 'Incomplete', isLacking: true, status, ...withWarnings(text, problems) };
 }
 
 /** Undefined if there are only warnings. */
@@ -172,12 +181,15 @@ async function backUp(
   await ensureRepository(deps, schedule, target);
   await target.removeStaleLocks();
   const name = { id: run.backup ?? '', cluster: actions.clusterId, schedule: metadata.name };
-  const outcome = await new BackupRun({ ...deps, target, signal }, name)
+  const outcome = await new BackupRun({ ...deps, target, signal }, name, acceptedBy(schedule))
     .run(spec.withCA === true)
     .then((manifest) => outcomeOf(manifest, schedule, run), failed);
   // The backup is valid regardless of the pruning, which may take hours.
   if (outcome.status) await update(deps, schedule, outcome.status);
-  return { ...outcome, status: await cleanUp(deps, schedule, target, name.id, outcome.result) };
+  return {
+    ...outcome,
+    status: await cleanUp(deps, schedule, target, name.id, outcome.isLacking ? 'Succeeded' : outcome.result),
+  };
 }
 
 /**

@@ -8,6 +8,11 @@ export class Refusal extends Error {
   readonly code = 'ERR_VOLUME_REFUSED';
 }
 
+/** A path of the machine that has nothing for a backup to save. */
+export class NoData extends Error {
+  readonly code = 'ERR_NO_DATA';
+}
+
 /** A file name for a message. Names are kept as Latin-1 strings, one character for each byte. */
 export function shownName(name: string): string {
   const text = Buffer.from(name, 'latin1').toString();

@@ -16,7 +16,7 @@ import type { Bytes } from '../../../platform/host/piped-command.js';
 import { spaceAt } from '../pool/file-blocks.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { writeBack } from '../write-back.js';
-import { Refusal } from './archive-error.js';
+import { NoData, Refusal } from './archive-error.js';
 import { STAGING } from './unpack-plan.js';
 import { roomIn, SPARED_BY_LOAD, type VolumeFiller } from './volume-filler.js';
 
@@ -56,11 +56,15 @@ export class HostDirectories {
     private readonly filler: Pick<VolumeFiller, 'unpackInto'>,
   ) {}
 
-  /** Returns the directory to read. Throws {@link Refusal}. */
+  /** Returns the directory to read. Throws {@link NoData} or {@link Refusal}. */
   async source(path: string): Promise<string> {
-    const directory = await this.locate(path);
-    if (!(await exists(directory))) throw new Refusal('it does not exist');
-    return directory;
+    const real = await this.resolve(path);
+    if ([await this.dataDir(), ...KERNEL_PATHS].some((one) => isWithin(real, one)))
+      throw new NoData('it belongs to skein or the kernel');
+    const found = await stat(real).catch(fallBackOn(['ENOENT', 'ENOTDIR'], undefined));
+    if (!found) throw new NoData('it does not exist');
+    if (!found.isDirectory() && !found.isFile()) throw new NoData('it is a socket, a pipe or a device');
+    return this.locate(path);
   }
 
   /** Resolves with sentences for the user. Throws {@link Refusal} if nothing was changed, and no retry would help. */
@@ -152,10 +156,17 @@ export class HostDirectories {
     return this.turns.take(directory, () => work(directory));
   }
 
-  private async locate(path: string): Promise<string> {
+  private async resolve(path: string): Promise<string> {
     if (!isAbsolute(path) || path.includes('\0')) throw new Refusal('it is not an absolute path');
-    const directory = await resolved(path);
-    const dataDir = await resolved(dirname(dirname(this.deps.pool.mount)));
+    return resolved(path);
+  }
+
+  private dataDir(): Promise<string> {
+    return resolved(dirname(dirname(this.deps.pool.mount)));
+  }
+
+  private async locate(path: string): Promise<string> {
+    const [directory, dataDir] = [await this.resolve(path), await this.dataDir()];
     if (directory === '/' || isWithin(dataDir, directory) || isWithin(directory, dataDir))
       throw new Refusal("it overlaps skein's data directory");
     if (KERNEL_PATHS.some((one) => isWithin(directory, one))) throw new Refusal('it belongs to the kernel');

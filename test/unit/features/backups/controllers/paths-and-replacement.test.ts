@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { ArchiveNote } from '../../../../../src/api/backups/resources.js';
-import { backupsIn, manifestTags, type Manifest } from '../../../../../src/api/backups/catalog.js';
+import { backupsIn, manifestTags, partsOf, partTags, type Manifest } from '../../../../../src/api/backups/catalog.js';
 import type { StoredObject } from '../../../../../src/api/backups/contents.js';
 import {
   BackupError,
@@ -78,7 +78,17 @@ describe('backups of what is not on btrfs', () => {
       return Promise.resolve({ snapshot: '', file: '', bytes: 400 * MIB, sha256: '', note: notes.shift() });
     };
     return Promise.resolve({
-      list: () => Promise.resolve(backupsIn(taken.map(({ manifest }) => ({ id: '', tags: manifestTags(manifest) })))),
+      list: () =>
+        Promise.resolve(
+          backupsIn(
+            taken.flatMap(({ manifest }) =>
+              [manifestTags(manifest), ...partsOf(manifest).map(() => partTags(manifest))].map((tags) => ({
+                id: '',
+                tags,
+              })),
+            ),
+          ),
+        ),
       removeStaleLocks: () => Promise.resolve(),
       capture: () => Promise.resolve({ objects, commit: async (manifest) => void taken.push({ manifest, objects }) }),
       saveVolume: (_, { claim }) => part(`save ${claim}`),
@@ -181,45 +191,86 @@ describe('backups of what is not on btrfs', () => {
     assert.match((await backUp()).message, /claim shop\/data: its files changed while they were saved.*\(no room\)/);
   });
 
-  it('list the writable data that they do not hold, which is a problem until it is accepted', async () => {
+  it("hold each written path, unless it is the system's or was left out by choice", async () => {
+    const paths = ['/srv/db', '/srv/db/wal', '/srv/cache', '/run/x', '/', '/srv/x.sock', '/run/media/disk', '/var/log'];
+    const annotations = { 'backup.skein.dev/skip-host-paths': 'v2', 'backup.skein.dev/host-paths': 'v7' };
+    seedDatabase(mounting(...paths.map(at), { hostPath: { path: '/srv/tty', type: 'CharDevice' } }), annotations);
+    assert.equal((await backUp()).result, 'Succeeded');
+    assert.deepEqual(done, ['save a:/srv/db', 'save a:/run/media/disk', 'save a:/var/log']);
+    assert.deepEqual(taken[0]?.manifest.unsaved, [{ namespace: 'shop', what: 'the path /srv/cache', isSkipped: true }]);
+    assert.deepEqual(schedule().status.lastGoodSkipped.claims, []);
+  });
+
+  it('are incomplete without written data until that is accepted, but are not retried, and restore', async () => {
     seedClaim('nas', 'nfs.example');
     seedClaim('cache', SKEIN_DRIVER, { 'backup.skein.dev/skip': 'true' });
     const nfs = { nfs: { server: 'nas', path: '/x' } };
-    seedDatabase(
-      mounting(at('/srv/db'), at('/srv/db/wal'), at('/srv/files'), nfs, at('/run/x'), { emptyDir: {} }),
-      INCLUDED,
-    );
-    await backUp();
-    assert.deepEqual(done, ['save a:/srv/db']);
-    const unsaved = ['the NFS export nas:/x', 'the claim cache', 'the claim nas', 'the path /srv/files'];
-    assert.deepEqual(
-      taken[0]?.manifest.unsaved?.map(({ what }) => what),
-      unsaved,
-    );
+    seedDatabase(mounting(at('/srv/db'), at('/srv/files'), nfs, { emptyDir: {} }));
     const causes = () => unsavedProblems({ list: all } as unknown as World).map(({ cause }) => cause);
     const accept = (...items: string[]) =>
       h.client.patch(BACKUPSCHEDULES, '', 'main', 'merge', {
         metadata: { annotations: { 'backup.skein.dev/accepted': items.map((one) => `${one} of shop`).join('\n') } },
       });
+    const { result, message } = await backUp();
+    assert.deepEqual([result, schedule().status.backups[0].complete], ['Incomplete', false]);
+    assert.match(message, /2 paths and 0 volumes, but not the NFS export nas:\/x of shop, the claim nas of shop$/);
+    await h.clock.advance(120_000);
+    assert.equal(taken.length, 1);
+    assert.equal((await restore({ toNamespace: 'copy' }))().backup, taken[0]?.manifest.id);
     await accept('the NFS export nas:/x');
-    assert.deepEqual(causes(), ['Its backups do not hold the claim nas of shop, the path /srv/files of shop.']);
-    await accept(...unsaved);
+    assert.deepEqual(causes(), ['Its backups do not hold the claim nas of shop.']);
+    await accept('the NFS export nas:/x', 'the claim nas', 'the path /srv/files');
     assert.deepEqual(causes(), []);
+    await h.client.delete(STATEFULSETS, 'copy', 'db');
+    done = [];
+    assert.deepEqual([(await backUp()).result, done], ['Succeeded', ['save a:/srv/db']]);
   });
 
-  it('read no path for a template alone, and say so', async () => {
-    seedDatabase(mounting(at('/srv/db')), INCLUDED);
+  it('read no path for a template alone, unless the last backup had it', async () => {
+    seedDatabase(mounting(at('/srv/db')));
     await endPod();
-    assert.match((await backUp()).message, /path \/srv\/db of shop: it was not saved, because no pod/);
-    assert.deepEqual(done, []);
+    const { result, message } = await backUp();
+    assert.match(message, /path \/srv\/db of shop: it was not saved, because no pod/);
+    assert.deepEqual([result, done], ['Incomplete', []]);
+    seedDatabase(mounting(at('/srv/db')));
+    await backUp();
+    await endPod();
+    assert.deepEqual([(await backUp()).result, done], ['Succeeded', ['save a:/srv/db', 'save a:/srv/db']]);
   });
 
-  it('are incomplete if the node of a path fails, and have a warning if it refuses', async () => {
-    seedDatabase(mounting(at('/srv/db')), INCLUDED);
-    pathFailure = new BackupError('it is not a directory', 'ERR_PATH_REFUSED');
-    assert.equal((await backUp()).warnings, 1);
-    pathFailure = new Error('node a does not answer');
-    assert.equal((await backUp()).result, 'Incomplete');
+  it('are incomplete if the node of a path fails or refuses, but not for a path without data', async () => {
+    seedDatabase(mounting(at('/srv/db')));
+    const outcomes = [];
+    for (pathFailure of [
+      new BackupError('it is a socket', 'ERR_NO_DATA'),
+      new BackupError('it is not a directory', 'ERR_PATH_REFUSED'),
+      new Error('node a does not answer'),
+    ]) {
+      const { result, failures } = await backUp();
+      outcomes.push(`${result} ${failures}`);
+    }
+    assert.deepEqual(outcomes, ['Succeeded 0', 'Incomplete 0', 'Incomplete 1']);
+  });
+
+  it('are not passed over for an older one that has no warning only because it lacks the path', async () => {
+    await backUp();
+    seedDatabase(mounting(at('/srv/db')));
+    notes = [{ wasBusy: true, hasMounts: true }];
+    const { backup, warnings } = await backUp();
+    assert.deepEqual([warnings, (await restore({}))().backup], [1, backup]);
+  });
+
+  it('replace and fill no path that a pod of another namespace uses', async () => {
+    seedDatabase(mounting(at('/srv/db')));
+    await backUp();
+    await endPod();
+    h.client.seed(PODS, {
+      metadata: { namespace: 'wiki', name: 'web' },
+      spec: { ...mounting(at('/srv/db/x')), nodeName: 'a' },
+    });
+    assert.match((await restore({}, true))().message, /path \/srv\/db on a: pod wiki\/web uses it too/);
+    assert.match((await restore({}))().warnings.join(), /was not restored: a pod uses it/);
+    assert.deepEqual(done, ['save a:/srv/db']);
   });
 
   it('give a copy claims in place of the paths, and load no path for it', async () => {
