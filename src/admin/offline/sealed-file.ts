@@ -30,7 +30,7 @@ function nonceOf(part: number): Uint8Array {
 }
 
 /** Closes chunk after chunk; `end` must be the last. */
-export class FileSealer {
+class FileSealer {
   private part = 0;
 
   private constructor(
@@ -58,6 +58,20 @@ export class FileSealer {
   }
 }
 
+/** The bytes of a file with this content, which is encrypted if there is a passphrase. */
+export async function* sealed(
+  content: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  passphrase: string | undefined,
+): AsyncGenerator<Uint8Array> {
+  if (passphrase === undefined) return yield* content;
+  const sealer = await FileSealer.create(passphrase);
+  yield sealer.head;
+  for await (const chunk of content) yield sealer.add(chunk);
+  yield sealer.end();
+}
+
+export const isSealed = (head: Buffer): boolean => head.subarray(0, MAGIC.length).equals(MAGIC);
+
 /** The bytes of a file, decrypted where it is encrypted. Throws {@link BackupUnreadable}. */
 export async function* openSealed(
   source: AsyncIterable<Uint8Array>,
@@ -76,7 +90,7 @@ export async function* openSealed(
     rest = Buffer.concat([rest, chunk]);
     if (!key) {
       if (rest.length < MAGIC.length + SALT) continue;
-      isPlain = !rest.subarray(0, MAGIC.length).equals(MAGIC);
+      isPlain = !isSealed(rest);
       if (isPlain) {
         yield rest;
         continue;

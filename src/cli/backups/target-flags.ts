@@ -49,9 +49,12 @@ function read(file: string, what: string): string {
 
 /** The first line of the file; undefined without one. Never on the command line, where everybody could read it. */
 export function passphraseIn(file: string | undefined): string | undefined {
-  if (file === undefined) return undefined;
-  const text = read(file, 'the passphrase').split('\n')[0]?.trim() ?? '';
-  if (text.length < 8) throw new UsageError(`the passphrase in ${file} has fewer than 8 characters`);
+  return file === undefined ? undefined : checkedPassphrase(read(file, 'the passphrase'), `in ${file}`);
+}
+
+export function checkedPassphrase(lines: string, where: string): string {
+  const text = lines.split('\n')[0]?.trim() ?? '';
+  if (text.length < 8) throw new UsageError(`the passphrase ${where} has fewer than 8 characters`);
   return text;
 }
 

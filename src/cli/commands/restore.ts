@@ -7,14 +7,8 @@ import { someOf } from '../../api/problems/text.js';
 import type { Restored } from '../../admin/offline/restore.js';
 import { systemRandom } from '../../base/random.js';
 import { launchedCommand } from '../../platform/host/launcher.js';
-import {
-  addTargetOptions,
-  passphraseIn,
-  targetOf,
-  URL_FORMS,
-  wholeNumber,
-  type TargetFlags,
-} from '../backups/target-flags.js';
+import { earlierPassphrase } from '../backups/passphrase.js';
+import { addTargetOptions, targetOf, URL_FORMS, wholeNumber, type TargetFlags } from '../backups/target-flags.js';
 import { dataDirOf, DEFAULT_DATA_DIR } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText, UsageError } from '../failure.js';
@@ -72,10 +66,15 @@ async function restoreFile(file: string, flags: Flags, context: CliContext): Pro
   if (flags.backup !== undefined || flags.nodes !== undefined) throw new UsageError('--backup and --nodes need --from');
   if (flags.move) throw new UsageError('--move needs --from');
   const dataDir = dataDirOf(flags, context);
-  const passphrase = passphraseIn(flags.passphraseFile);
+  const { isEncrypted, membersOf } = await import('../../admin/offline/backup-bundle.js');
+  const passphrase = (await isEncrypted(file)) ? await earlierPassphrase(flags.passphraseFile, context) : undefined;
   const { restore } = await import('../../admin/offline/restore.js');
   const options = { replace: flags.replace ?? false, ...(passphrase === undefined ? {} : { passphrase }) };
   tell(await restore(file, dataDir, options), dataDir, context);
+  if (((await membersOf(file, passphrase)) ?? []).length > 1)
+    context.stdout.write(
+      `when its machines have joined, \`skein volume load ${file}\` fills the volumes that are lost\n`,
+    );
 }
 
 async function restoreTarget(url: string, flags: Flags, context: CliContext): Promise<void> {

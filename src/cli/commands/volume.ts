@@ -1,11 +1,10 @@
 /** `skein volume save|load`: the files of claims, out of the cluster and into one that was restored. */
-import { createReadStream, createWriteStream, existsSync } from 'node:fs';
-import { readdir, rm } from 'node:fs/promises';
-import { join } from 'node:path';
-import { pipeline } from 'node:stream/promises';
+import { Readable } from 'node:stream';
 import type { Command } from 'commander';
-import { makeDirectories, renameForGood } from '../../base/directories.js';
+import { TAR, type ArchiveSink, type SavedArchive } from '../../api/backups/archive-files.js';
 import { NoteReader, noteWarning } from '../../api/backups/archive-note.js';
+import { volumeFile } from '../../api/backups/catalog.js';
+import { BACKUP_ANNOTATION } from '../../api/backups/resources.js';
 import { fromFirst, OUTDATED_COPY_HEADER, sourcesOf, type VolumeSource } from '../../api/backups/volume-sources.js';
 import { isNotFound } from '../../api/errors.js';
 import { NODE_METHODS } from '../../api/node-calls/methods.js';
@@ -14,7 +13,9 @@ import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '
 import { claimGroups } from '../../api/storage/claim-groups.js';
 import { nodesOfVolume, boundVolumeOf, isFullyBound, SKEIN_DRIVER, writeLeaseName } from '../../api/storage/claims.js';
 import { lastHolderOf } from '../../api/storage/current-copies.js';
-import type { PersistentVolume } from '../../api/types/core-v1.js';
+import type { PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
+import { earlierPassphrase } from '../backups/passphrase.js';
+import { loadPath } from '../backups/path-files.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText } from '../failure.js';
@@ -26,7 +27,10 @@ import { configureTrash } from '../volume-trash.js';
 
 type HttpClient = Awaited<ReturnType<typeof connect>>['client'];
 
-const ENDING = '.tar';
+interface LoadFlags extends ConnectionFlags {
+  readonly move: readonly string[];
+  readonly passphraseFile?: string;
+}
 
 export function configure(command: Command, context: CliContext): void {
   configureList(command.command('list'), context);
@@ -34,39 +38,54 @@ export function configure(command: Command, context: CliContext): void {
     command.command('save').description("Save the data of all claims of skein's classes, each as NAMESPACE.CLAIM.tar"),
   )
     .argument('<directory>', 'Target directory; existing files are not overwritten')
-    .action(async (directory: string, flags: ConnectionFlags) =>
-      saveVolumes((await connect(flags, context)).client, directory, context),
-    );
+    .action(async (directory: string, flags: ConnectionFlags) => {
+      const { directorySink } = await import('../../admin/offline/archive-places.js');
+      await saveVolumes((await connect(flags, context)).client, await directorySink(directory), context);
+    });
   addConnectionOptions(
     command.command('load').description('Restore saved data into the claims of the same names, which must be empty'),
   )
-    .argument('<directory>', 'Directory written by `skein volume save`')
+    .argument('<source>', 'File written by `skein backup -o`, or directory written by `skein volume save`')
+    .option('--passphrase-file <file>', 'File with the passphrase of an encrypted backup')
     .option(
       '--move <old=new>',
       'Reassign the volumes of a lost node to another node; repeatable',
       (text: string, texts: readonly string[]) => [...texts, text],
       [],
     )
-    .action(async (directory: string, { move, ...flags }: ConnectionFlags & { readonly move: readonly string[] }) => {
+    .action(async (source: string, { move, passphraseFile, ...flags }: LoadFlags) => {
       const moves = movesOf(move);
-      await loadVolumes((await connect(flags, context)).client, directory, moves, context);
+      const { client } = await connect(flags, context);
+      const { archivesIn } = await import('../../admin/offline/archive-places.js');
+      const archives = await archivesIn(source, () => earlierPassphrase(passphraseFile, context));
+      if (archives.length === 0) throw new CliError(`${source} holds no files of claims`);
+      await loadVolumes(client, archives, moves, context);
     });
   configurePoints(command.command('points'), context);
   configureTrash(command.command('trash'), context);
 }
 
+export const isBackedUp = ({ metadata }: PersistentVolumeClaim): boolean =>
+  metadata.annotations?.[BACKUP_ANNOTATION.skip] !== 'true';
+
 /** A claim that cannot be saved does not keep the others from being saved. */
-export async function saveVolumes(client: HttpClient, directory: string, context: CliContext): Promise<void> {
-  await makeDirectories(directory, 0o700);
+export async function saveVolumes(
+  client: HttpClient,
+  sink: ArchiveSink,
+  context: CliContext,
+  isWanted: (claim: PersistentVolumeClaim) => boolean = () => true,
+): Promise<void> {
   const all = (await claimsOf(client)).flatMap(({ claim, volume }) => {
     const { namespace, name } = claim.metadata;
     if (!volume && isFullyBound(claim))
       context.stderr.write(`Warning: ${keyOf(claim)} has lost its PersistentVolume, so it has no data to save\n`);
-    const file = join(directory, `${namespace}.${name}${ENDING}`);
-    return volume?.spec?.csi?.driver === SKEIN_DRIVER ? [{ key: keyOf(claim), claim, volume, file }] : [];
+    const file = volumeFile(namespace, name);
+    return volume?.spec?.csi?.driver === SKEIN_DRIVER && isWanted(claim)
+      ? [{ key: keyOf(claim), claim, volume, file }]
+      : [];
   });
-  const taken = all.find(({ file }) => existsSync(file));
-  if (taken) throw new CliError(`${taken.file} exists already: it is not overwritten`);
+  const taken = all.find(({ file }) => sink.isTaken(file));
+  if (taken) throw new CliError(`${sink.fileOf(taken.file)} exists already: it is not overwritten`);
   let failed = 0;
   const pods = await client.list(PODS).catch((error: unknown) => {
     context.stderr.write(`Warning: the claims of a pod are saved one by one: ${printable(systemText(error))}\n`);
@@ -81,11 +100,13 @@ export async function saveVolumes(client: HttpClient, directory: string, context
         const sources = sourcesOf(volume, await leaseOf(client, volume), (await client.list(NODES)).items);
         const { name } = volume.metadata;
         const { source, saved: note } = await fromFirst(sources, (one) =>
-          download(client, aliases.get(`${one.node}/${name}`) ?? name, one, file),
+          download(client, aliases.get(`${one.node}/${name}`) ?? name, one, (content) =>
+            sink.add({ name: file }, content),
+          ),
         );
         for (const warning of [source.warning, noteWarning(note)])
           if (warning !== undefined) context.stderr.write(`Warning: ${key}: ${warning}\n`);
-        context.stdout.write(`files of ${key} saved to ${file}\n`);
+        context.stdout.write(`files of ${key} saved to ${sink.fileOf(file)}\n`);
       } catch (error) {
         failed++;
         context.stderr.write(`cannot save the files of ${key}: ${printable(systemText(error))}\n`);
@@ -117,63 +138,75 @@ async function holdInstant(
   return aliases;
 }
 
-async function download(client: HttpClient, volume: string, { node, warning }: VolumeSource, file: string) {
+async function download(
+  client: HttpClient,
+  volume: string,
+  { node, warning }: VolumeSource,
+  keep: (content: AsyncIterable<Uint8Array>) => Promise<void>,
+) {
   const headers = { [OUTDATED_COPY_HEADER]: String(warning !== undefined) };
-  try {
-    const content = await client.connection.stream({
-      path: archivePath(node, volume),
-      accept: 'application/x-tar',
-      headers,
-    });
-    const reader = new NoteReader();
-    await pipeline(reader.read(content), createWriteStream(`${file}.part`, { mode: 0o600, flush: true }));
-    await renameForGood(`${file}.part`, file);
-    return reader.note();
-  } catch (error) {
-    await rm(`${file}.part`, { force: true });
-    throw error;
-  }
+  const content = await client.connection.stream({
+    path: archivePath(node, volume),
+    accept: 'application/x-tar',
+    headers,
+  });
+  const reader = new NoteReader();
+  await keep(reader.read(content)).finally(() => content.destroy());
+  return reader.note();
 }
 
 async function loadVolumes(
   client: HttpClient,
-  directory: string,
+  archives: readonly SavedArchive[],
   moves: ReadonlyMap<string, string>,
   context: CliContext,
 ): Promise<void> {
-  const files = (await readdir(directory)).filter((name) => name.endsWith(ENDING)).toSorted();
-  if (files.length === 0) throw new CliError(`${directory} holds no files of claims`);
   const present = await claimsOf(client);
   let failed = 0;
-  for (const file of files) {
-    const [namespace = '', ...rest] = file.slice(0, -ENDING.length).split('.');
+  for (const archive of archives) {
+    const { place } = archive;
+    const [namespace = '', ...rest] = archive.name.slice(0, -TAR.length).split('.');
     const name = rest.join('.');
+    const title = printable(place ? `the path ${place.path} of ${namespace}` : `${namespace}/${name}`);
     const found = present.find(({ claim }) => claim.metadata.namespace === namespace && claim.metadata.name === name);
     try {
-      if (found?.volume?.spec?.csi?.driver !== SKEIN_DRIVER)
-        throw new CliError('there is no such claim with a volume of a class of skein');
-      // A move gives up the volume's place and its Lease, so the archive must be good for what follows.
-      if (nodesOfVolume(found.volume).some((node) => moves.has(node))) await checkArchive(join(directory, file));
-      const volume = await moved(client, found.volume, moves);
-      await client.connection.request({
-        method: 'PUT',
-        path: archivePath(await standIn(client, await machineOf(client, volume), moves), volume.metadata.name),
-        contentType: 'application/x-tar',
-        body: createReadStream(join(directory, file)),
-        timeoutMs: 0,
-      });
-      context.stdout.write(`files of ${namespace}/${name} are back\n`);
+      if (place)
+        for (const note of await loadPath(client, archive, place, moves))
+          context.stderr.write(`Warning: ${title}: ${printable(note)}\n`);
+      else await loadClaim(client, archive, found?.volume, moves);
+      context.stdout.write(`files of ${title} are back\n`);
     } catch (error) {
       failed++;
-      context.stderr.write(`${namespace}/${name}: ${systemText(error)}\n`);
+      context.stderr.write(`${title}: ${systemText(error)}\n`);
     }
   }
-  if (failed > 0) throw new CliError(`${failed} of ${files.length} claims did not get their files`);
+  const what = archives.some(({ place }) => place) ? 'claims and paths' : 'claims';
+  if (failed > 0) throw new CliError(`${failed} of ${archives.length} ${what} did not get their files`);
 }
 
-async function checkArchive(file: string): Promise<void> {
+async function loadClaim(
+  client: HttpClient,
+  archive: SavedArchive,
+  bound: Stored<PersistentVolume> | undefined,
+  moves: ReadonlyMap<string, string>,
+): Promise<void> {
+  if (bound?.spec?.csi?.driver !== SKEIN_DRIVER)
+    throw new CliError('there is no such claim with a volume of a class of skein');
+  // A move gives up the volume's place and its Lease, so the archive must be good for what follows.
+  if (nodesOfVolume(bound).some((node) => moves.has(node))) await checkArchive(archive);
+  const volume = await moved(client, bound, moves);
+  await client.connection.request({
+    method: 'PUT',
+    path: archivePath(await standIn(client, await machineOf(client, volume), moves), volume.metadata.name),
+    contentType: 'application/x-tar',
+    body: Readable.from(archive.read(), { objectMode: false }),
+    timeoutMs: 0,
+  });
+}
+
+async function checkArchive(archive: SavedArchive): Promise<void> {
   const { checkedArchive } = await import('../../node/volumes/archives/unpack-plan.js');
-  for await (const _ of checkedArchive(createReadStream(file)));
+  for await (const _ of checkedArchive(archive.read()));
 }
 
 async function claimsOf(client: HttpClient) {

@@ -84,7 +84,13 @@ describe('a cluster of one machine', function () {
     await start();
     await apply('kept', 'before');
     const kept = await get('kept');
-    assert.match(await ok('backup', '--with-ca', '-o', backup), /^\d+ objects as of revision \d+ saved to /);
+    const passphrase = ['--passphrase-file', join(dir, 'passphrase')];
+    await writeFile(join(dir, 'passphrase'), 'correct horse\n');
+    assert.match((await skein(['backup', '-o', backup, '--data-dir', dataDir])).err, /needs a passphrase/);
+    assert.match(
+      await ok('backup', '--with-ca', '-o', backup, ...passphrase),
+      /^\d+ objects as of revision \d+ saved to /,
+    );
     assert.equal((await stat(backup)).mode & 0o777, 0o600);
     const again = await skein(['backup', '-o', backup, '--data-dir', dataDir]);
     assert.match(again.err, /^error: .* exists already: it is not overwritten\n$/);
@@ -99,10 +105,11 @@ describe('a cluster of one machine', function () {
 
     assert.match(await ok('store', 'verify'), /\nProblems: +0\n$/);
     assert.match(await ok('store', 'dump', 'cm/kept'), /text: after/);
-    const refused = await skein(['restore', backup, '--data-dir', dataDir]);
+    assert.match((await skein(['restore', backup, '--data-dir', dataDir])).err, /is encrypted/);
+    const refused = await skein(['restore', backup, '--data-dir', dataDir, ...passphrase]);
     assert.deepEqual([refused.code, refused.out], [1, '']);
     assert.match(refused.err, /holds a cluster already/);
-    await ok('restore', backup, '--replace');
+    await ok('restore', backup, '--replace', ...passphrase);
 
     await start();
     const restored = await get('kept');

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { chown, copyFile, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
+import { chown, copyFile, mkdir, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { ANNOTATION } from '../../../src/api/storage/claims.js';
@@ -115,7 +115,7 @@ async function portFlags(): Promise<string[]> {
   it('go along with a backup, and come back with their owners into a volume that is empty', async () => {
     const files = join(dir, 'files');
     await chown(rows, 999, 998);
-    await ok('backup', '-o', join(dir, 'backup'), '--volumes', files);
+    await ok('backup', '-o', join(dir, 'backup'), '--volumes', files, '--clear-text');
     assert.deepEqual(await readdir(files), ['default.db.v1.tar']);
     assert.equal((await stat(join(files, 'default.db.v1.tar'))).mode & 0o777, 0o600);
     assert.match(await refused('volume', 'load', files), /has files: nothing was changed/);
@@ -123,6 +123,38 @@ async function portFlags(): Promise<string[]> {
     assert.equal(await ok('volume', 'load', files), 'files of default/db.v1 are back\n');
     const { uid, gid } = await stat(rows);
     assert.deepEqual([await readFile(rows, 'utf8'), uid, gid], ['before', 999, 998]);
+  });
+
+  it('are in the encrypted file of a backup by default, with the paths that pods write', async () => {
+    const [file, path] = [join(dir, 'whole'), join(dir, 'uploads')];
+    const env = { SKEIN_BACKUP_PASSPHRASE: 'correct horse' };
+    const sealed = (...args: string[]) => skein([...args, '--data-dir', join(dir, 'data')], { env });
+    await mkdir(path);
+    await writeFile(join(path, 'photo'), 'a photo');
+    const writer = (name: string, source: object) => {
+      const containers = [{ name: 'c', image: 'c', volumeMounts: [{ name: 'v', mountPath: '/v' }] }];
+      const spec = {
+        nodeName: 'one',
+        terminationGracePeriodSeconds: 0,
+        containers,
+        volumes: [{ name: 'v', ...source }],
+      };
+      return apply({ apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec });
+    };
+    await writer('path', { hostPath: { path } });
+    await writer('gone', { hostPath: { path: join(dir, 'absent') } });
+    await writer('file', { hostPath: { path: join(dir, 'object.json') } });
+    const saved = await sealed('backup', '-o', file);
+    assert.match(saved.err, /whole is incomplete: it lacks the path \S+object.json of default\. To go/);
+    assert.deepEqual([saved.code, /before|a photo|db\.v1/.test(await readFile(file, 'latin1'))], [1, false]);
+    await rm(rows);
+    assert.match(await refused('volume', 'load', file), /is encrypted/);
+    assert.match((await sealed('volume', 'load', file)).err, /pod default\/path uses it/);
+    assert.equal(await readFile(rows, 'utf8'), 'before');
+    await ok('delete', 'pod', 'path', 'gone', 'file');
+    await rm(path, { recursive: true });
+    assert.match((await sealed('volume', 'load', file)).out, /files of the path \S+ of default are back/);
+    assert.equal(await readFile(join(path, 'photo'), 'utf8'), 'a photo');
   });
 
   it('are saved over no archive, and loaded from none that is cut short or has no claim', async () => {
