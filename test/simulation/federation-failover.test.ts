@@ -66,6 +66,18 @@ describe('a protected namespace', function () {
       }));
   }
 
+  it('stays with its volumes in a cut if nobody has chosen that both clusters may write to them', () =>
+    within(new World(1, SMALL), async (world) => {
+      const { a, b, clock } = world;
+      await world.open({ volumesMayDiverge: false });
+      await world.until('the mode is asked for', () => world.message(a).includes('fails over only on command'));
+      await world.powerOff(a);
+      await clock.run(50_000);
+      assert.deepEqual(world.running(b), []);
+      await world.request(b, { to: 'Here', force: true });
+      await world.until('the takeover', () => world.running(b).length === 3);
+    }));
+
   it('loses nothing in a cut of an hour, and keeps running without its standby or without its witness', () =>
     within(new World(2, SMALL), async (world) => {
       const { a, b, internet, clock } = world;

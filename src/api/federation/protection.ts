@@ -54,6 +54,8 @@ export interface ProtectionSpec {
   readonly emptyClaims?: readonly string[];
   /** A copy that was older than this when the home fell silent takes over only on command. */
   readonly maxDataAgeSeconds?: number;
+  /** With `Available`: it fails over by itself although it has volumes, which both clusters may then write to. */
+  readonly volumesMayDiverge?: boolean;
   /** CustomResourceDefinitions whose objects may come from the other cluster. Each cluster has its own list. */
   readonly acceptedKinds?: readonly string[];
   readonly move?: MoveRequest;
@@ -80,6 +82,8 @@ export const roleOf = (phase: Phase): Role => (phase === 'Demoting' || phase ===
 
 /** Whether the standby could take over now. Both clusters show it. */
 export const STANDBY_READY = 'StandbyReady';
+/** The reason of {@link STANDBY_READY} when all is ready, but a failover could run the namespace's volumes twice. */
+export const MODE_NOT_CHOSEN = 'ModeNotChosen';
 /** Whether this cluster is the home, has created the objects and may run the pods. */
 export const SERVING = 'Serving';
 

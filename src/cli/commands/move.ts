@@ -6,6 +6,7 @@ import { Option, type Command } from 'commander';
 import { systemRandom, uuid } from '../../base/random.js';
 import {
   conditionOf,
+  MODE_NOT_CHOSEN,
   isServing,
   PROTECTIONS,
   SERVING,
@@ -72,7 +73,8 @@ export function planFor(
     throw new CliError(`the standby of "${metadata.name}" is ${spec.peer}, not ${to}`);
   if (to === undefined && isHome) return { request: { to: 'Here', force }, ...runsHere };
   const isResumed = spec.move?.epoch === status?.epoch && spec.move?.to === (isHome ? 'Peer' : 'Here');
-  if (!force && !isResumed && conditionOf(protection, STANDBY_READY)?.status !== 'True') {
+  const ready = conditionOf(protection, STANDBY_READY);
+  if (!force && !isResumed && ready?.status !== 'True' && ready?.reason !== MODE_NOT_CHOSEN) {
     throw new CliError(`the standby is not ready: ${readinessOf(protection)}\nSee --force in "skein move --help".`);
   }
   if (!isHome) return { request: { to: 'Here', force }, ...runsHere };

@@ -1,5 +1,5 @@
 /** `skein protect`: keeps a namespace ready to run in a linked cluster, or changes the settings of its protection. */
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { isNotFound } from '../../api/errors.js';
 import {
   conditionOf,
@@ -9,8 +9,8 @@ import {
   type Protection,
   type ProtectionSpec,
 } from '../../api/federation/protection.js';
-import type { KubeObject, Stored } from '../../api/object.js';
-import { apiVersionOf, NAMESPACES } from '../../api/resource.js';
+import { controllerOf, type KubeObject, type Stored } from '../../api/object.js';
+import { apiVersionOf, NAMESPACES, PERSISTENTVOLUMECLAIMS } from '../../api/resource.js';
 import type { Client } from '../../client/client.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -20,6 +20,7 @@ import { durationOf, findProtection, pollUntil, requireProtection } from '../pro
 interface Flags extends ConnectionFlags {
   readonly standby?: string;
   readonly exclusive?: boolean;
+  readonly available?: boolean;
   readonly witness?: string;
   readonly replicas?: string[];
   readonly storageClass?: string[];
@@ -42,6 +43,12 @@ export function configure(command: Command, context: CliContext): void {
     .argument('<namespace>', 'The namespace')
     .option('--standby <link>', 'The link to the cluster that takes over')
     .option('--exclusive', 'Never run in both clusters; fails over by itself only with --witness')
+    .addOption(
+      new Option(
+        '--available',
+        'Fail over without a witness: in a network cut, both clusters write to the volumes',
+      ).conflicts('exclusive'),
+    )
     .option('--witness <link>', 'The link to a third site, a witness or a cluster, that keeps the lease')
     .option('--replicas <workload=n>', 'Replicas in the standby, such as deployment/web=1 (repeatable)', repeated)
     .option('--storage-class <from=to>', 'Another storage class in the standby (repeatable)', repeated)
@@ -90,6 +97,7 @@ function settingsOf(flags: Flags, before?: ProtectionSpec): object | undefined {
     ['overrides', overrides],
     ['emptyClaims', joined(before?.emptyClaims, flags.emptyClaim)],
     ['maxDataAgeSeconds', maxDataAgeMs && Math.round(maxDataAgeMs / 1000)],
+    ['volumesMayDiverge', flags.available],
   ]);
 }
 
@@ -106,15 +114,26 @@ async function protect(namespace: string, flags: Flags, context: CliContext): Pr
 
 async function change(client: Client, { metadata, spec }: Stored<Protection>, flags: Flags): Promise<void> {
   const { name, deletionTimestamp } = metadata;
-  const { standby = spec.peer, witness = spec.witness, exclusive } = flags;
+  const { standby = spec.peer, witness = spec.witness, exclusive, available } = flags;
+  const mode = exclusive ? 'Exclusive' : available ? 'Available' : spec.mode;
   if (deletionTimestamp) throw new CliError(`the protection of "${name}" is being ended`);
-  if (standby !== spec.peer || witness !== spec.witness || (exclusive && spec.mode !== 'Exclusive')) {
+  if (standby !== spec.peer || witness !== spec.witness || mode !== spec.mode) {
     throw new CliError(`the standby, mode and witness cannot be changed: run "skein unprotect ${name}" first`);
   }
   const settings = settingsOf(flags, spec);
   if (settings && spec.copyOf) throw new CliError(`these settings come from cluster ${spec.peer}: change them there`);
   const acceptedKinds = joined(spec.acceptedKinds, flags.acceptCrd);
   await client.patch(PROTECTIONS, '', name, 'merge', { spec: { ...settings, acceptedKinds } });
+}
+
+async function refuseClaims(client: Client, namespace: string, { emptyClaim = [] }: Flags): Promise<void> {
+  const { items } = await client.list(PERSISTENTVOLUMECLAIMS, { namespace });
+  const claim = items.find((one) => !emptyClaim.includes(one.metadata.name) && controllerOf(one)?.kind !== 'Pod');
+  if (!claim) return;
+  throw new CliError(
+    `namespace "${namespace}" has the claim ${claim.metadata.name}, so choose a mode: --exclusive never runs it in both ` +
+      'clusters. --available does in a network cut, and then keeps the writes of one',
+  );
 }
 
 async function create(client: Client, namespace: string, flags: Flags, context: CliContext): Promise<void> {
@@ -129,6 +148,7 @@ async function create(client: Client, namespace: string, flags: Flags, context: 
     ...settingsOf(flags),
   };
   await client.get(NAMESPACES, '', namespace);
+  if (!exclusive && !flags.available) await refuseClaims(client, namespace, flags);
   const isServed = () => client.list(PROTECTIONS).then(Boolean, (error: unknown) => !isNotFound(error));
   await pollUntil(context, SETTLE_MS, isServed);
   const metadata = { name: namespace, finalizers: [PROTECTION_FINALIZER] };

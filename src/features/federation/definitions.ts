@@ -11,7 +11,7 @@ import type { CustomResourceDefinition } from '../../api/types/apiextensions-v1.
 import type { Client } from '../../client/client.js';
 
 /** Raise it with every change to one of the definitions. */
-export const REVISION = 1;
+export const REVISION = 2;
 export const REVISION_KEY = 'federation.skein.dev/revision';
 
 export interface Definition {

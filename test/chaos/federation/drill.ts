@@ -93,7 +93,7 @@ export class Drill {
 
   /** Resolves when the site answers by name and the standby is ready. */
   async protect({ exclusive }: { readonly exclusive: boolean }): Promise<void> {
-    const flags = exclusive ? ['--exclusive', '--witness', 'witness'] : [];
+    const flags = exclusive ? ['--exclusive', '--witness', 'witness'] : ['--available'];
     await this.home.skein('protect', NAMESPACE, '--standby', this.standby.name, ...flags);
     this.isExclusive = exclusive;
     await this.servedBy(this.home, performance.now());

@@ -92,6 +92,12 @@ describe('linked agents', function () {
     const api = await a.open();
     await api.call('POST', '/api/v1/namespaces', { metadata: { name: 'shop' } });
     await api.call('POST', '/api/v1/namespaces/shop/configmaps', { metadata: { name: 'prices' } });
+    await api.call('POST', '/api/v1/namespaces', { metadata: { name: 'wiki' } });
+    await api.call('POST', '/api/v1/namespaces/wiki/persistentvolumeclaims', {
+      metadata: { name: 'pages' },
+      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Mi' } } },
+    });
+    assert.match((await attempt(a, 'protect', 'wiki', '--standby', 'b')).err, /has the claim pages, so choose a mode/);
     assert.match(
       (await attempt(a, 'protect', 'shop', '--standby', 'b')).err,
       /not shared: run "skein link share b shop"/,

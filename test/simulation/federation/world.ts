@@ -100,7 +100,7 @@ export class World extends SimFederation {
       apiVersion: 'federation.skein.dev/v1alpha1',
       kind: 'Protection',
       metadata: { name: SHOP },
-      spec: { peer: 'b', ...spec },
+      spec: { peer: 'b', ...(spec.mode !== 'Exclusive' && { volumesMayDiverge: true }), ...spec },
     };
     await this.write(this.a, (client) => client.create<KubeObject>(PROTECTIONS, protection));
   }

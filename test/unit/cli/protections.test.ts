@@ -4,6 +4,7 @@ import { skein } from './terminal.js';
 describe('the commands for protections', () => {
   const MISTAKES: readonly (readonly [string, RegExp])[] = [
     ['protect shop --standby b --witness w', /--witness needs --exclusive/],
+    ['protect shop --standby b --exclusive --available', /cannot be used with/],
     ['move shop', /one of --to, --here and --abort is needed/],
     ['move shop --to b --here', /cannot be used with/],
     ['move shop --to b --timeout soon', /--timeout takes a duration/],

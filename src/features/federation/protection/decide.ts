@@ -45,6 +45,8 @@ export interface Facts {
   /** The age of the copy now, and the most that it may have had when the home fell silent. */
   readonly dataAgeMs: number;
   readonly maxDataAgeMs: number;
+  /** An administrator has chosen a failover that may leave both clusters writing to the volumes. */
+  readonly volumesMayDiverge: boolean;
   /** The work of the phase is finished. */
   readonly isDone: boolean;
 }
@@ -194,7 +196,11 @@ function asStandby(facts: Facts): Step {
     return state.witnessId === undefined ? forced(next) : takeByCommand(facts, forced);
   }
   if (state.mode === 'Available') {
-    return facts.silentMs < SITE_TAKEOVER_MS ? STAY : (heldBack(facts, facts.silentMs) ?? start(next, 'FailedOver'));
+    if (facts.silentMs < SITE_TAKEOVER_MS) return STAY;
+    // Without a check since the handover, it is unknown whether there are volumes.
+    const mayRunTwice = facts.volumesMayDiverge || state.readiness?.snapshots.length === 0;
+    const held = 'the home is silent, but it may still write to the volumes';
+    return heldBack(facts, facts.silentMs) ?? (mayRunTwice ? start(next, 'FailedOver') : { type: 'stay', held });
   }
   const { third, own } = registers;
   if (!third || !own) return STAY;

@@ -39,6 +39,10 @@ const spec = {
         { ...count, minimum: 30 },
         'An older copy takes over only on command. Defaults to 300.',
       ),
+      volumesMayDiverge: described(
+        { type: 'boolean' },
+        'With the mode Available, fail over by itself although both clusters may then write to the volumes.',
+      ),
       acceptedKinds: described(
         list(name),
         'CustomResourceDefinitions whose objects this cluster accepts from the other.',

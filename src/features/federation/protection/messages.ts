@@ -27,7 +27,7 @@ export interface Offer {
   readonly witnessId?: string | undefined;
 }
 
-export type Settings = Pick<ProtectionSpec, 'overrides' | 'emptyClaims' | 'maxDataAgeSeconds'>;
+export type Settings = Pick<ProtectionSpec, 'overrides' | 'emptyClaims' | 'maxDataAgeSeconds' | 'volumesMayDiverge'>;
 
 export interface Report {
   readonly epoch: number;
@@ -109,10 +109,11 @@ export function parseReport(value: unknown): Report | Absence {
   };
 }
 
-export const settingsOf = ({ overrides, emptyClaims, maxDataAgeSeconds }: Settings): Settings => ({
+export const settingsOf = ({ overrides, emptyClaims, maxDataAgeSeconds, volumesMayDiverge }: Settings): Settings => ({
   ...(overrides === undefined ? {} : { overrides }),
   ...(emptyClaims === undefined ? {} : { emptyClaims }),
   ...(maxDataAgeSeconds === undefined ? {} : { maxDataAgeSeconds }),
+  ...(volumesMayDiverge === undefined ? {} : { volumesMayDiverge }),
 });
 
 export function parseOffers(value: unknown): Offer[] {

@@ -187,6 +187,7 @@ export class Protector implements Context {
       registers: { third: keeper.watched('third'), own: keeper.watched('own'), peer: keeper.watched('peer') },
       dataAgeMs: this.dataAgeMs(),
       maxDataAgeMs: (this.protection.spec.maxDataAgeSeconds ?? DEFAULT_MAX_DATA_AGE_SECONDS) * 1000,
+      volumesMayDiverge: this.protection.spec.volumesMayDiverge === true,
       isDone,
     };
   }

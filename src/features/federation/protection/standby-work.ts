@@ -83,7 +83,7 @@ export class StandbyWork {
   async mirror({ settings }: Report): Promise<boolean> {
     const { environment, protection } = this.context;
     if (!settings || !protection.spec.copyOf || sameJson(settings, settingsOf(protection.spec))) return true;
-    const { overrides: _, emptyClaims: __, maxDataAgeSeconds: ___, ...own } = protection.spec;
+    const { overrides: _, emptyClaims: __, maxDataAgeSeconds: ___, volumesMayDiverge: ____, ...own } = protection.spec;
     const updated = await environment.client.update(PROTECTIONS, { ...protection, spec: { ...own, ...settings } });
     // Fields of a newer version are dropped, and then nothing changes.
     return updated.metadata.resourceVersion === protection.metadata.resourceVersion;

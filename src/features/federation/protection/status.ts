@@ -1,6 +1,7 @@
 /** The status of a Protection, from what its controller knows. Pure. */
 import { withCondition } from '../../../api/conditions.js';
 import {
+  MODE_NOT_CHOSEN,
   roleOf,
   SERVING,
   STANDBY_READY,
@@ -22,6 +23,7 @@ export interface StatusFacts {
   readonly readiness: Readiness | undefined;
   readonly dataAgeMs: number;
   readonly maxDataAgeMs: number;
+  readonly volumesMayDiverge: boolean;
   /** Why the other cluster, the third site or the nodes cannot be counted on. */
   readonly troubles: readonly string[];
   /** What the phase waits for, or why its work failed. */
@@ -54,7 +56,11 @@ function serving({ state, peer, waiting, isPermitted, refused }: StatusFacts): C
   return { type: SERVING, status: 'True', reason, message: summary(['this cluster is the home', ...notes]) };
 }
 
-function standbyReady({ state, readiness, troubles, dataAgeMs, maxDataAgeMs }: StatusFacts): Condition {
+const CHOOSE_A_MODE =
+  'it has volumes, so it fails over only on command: protect it anew with --exclusive, or run "skein protect" with --available';
+
+function standbyReady(facts: StatusFacts): Condition {
+  const { state, readiness, troubles, dataAgeMs, maxDataAgeMs, volumesMayDiverge } = facts;
   const no = (reason: string, lines: readonly string[]): Condition => ({
     type: STANDBY_READY,
     status: 'False',
@@ -69,6 +75,8 @@ function standbyReady({ state, readiness, troubles, dataAgeMs, maxDataAgeMs }: S
   if (blockers.length > 0) return no('DataMissing', [...blockers, ...problems]);
   if (dataAgeMs > maxDataAgeMs) return no('DataTooOld', [age, ...problems]);
   if (problems.length > 0) return no('WouldFail', problems);
+  if (state.mode === 'Available' && readiness.snapshots.length > 0 && !volumesMayDiverge)
+    return no(MODE_NOT_CHOSEN, [CHOOSE_A_MODE]);
   const how = state.mode === 'Exclusive' && state.witnessId === undefined ? ' on command' : '';
   return { type: STANDBY_READY, status: 'True', reason: 'Ready', message: `ready to take over${how}, ${age}` };
 }

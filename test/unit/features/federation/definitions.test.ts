@@ -40,6 +40,6 @@ describe('the CustomResourceDefinitions of federation', () => {
   it('do not change without a new revision', () => {
     const all = JSON.stringify([PROTECTION_DEFINITION, ...[...SERVICES, ...INVENTORY].map(manifestOf)]);
     const digest = createHash('sha256').update(all).digest('hex').slice(0, 16);
-    assert.deepEqual([REVISION, digest], [1, '25d744c34bc62550'], `raise REVISION, and note it here with ${digest}`);
+    assert.deepEqual([REVISION, digest], [2, '3ea490dafd1092d2'], `raise REVISION, and note it here with ${digest}`);
   });
 });

@@ -39,6 +39,7 @@ function factsOf(state: Partial<State>, more: Partial<Facts> = {}): Facts {
     registers: {},
     dataAgeMs: 35_000,
     maxDataAgeMs: 300_000,
+    volumesMayDiverge: true,
     isDone: true,
     ...more,
   };
@@ -104,6 +105,13 @@ describe('the decision of a protection', () => {
     assert.equal(next({ mode, readiness: { ...READY, blockers: ['volume data has no copy yet'] } }), 'stay');
     assert.equal(next({ mode }, { dataAgeMs: 330_001 }), 'stay');
     assert.equal(next({ mode }, { silentMs: undefined }), 'stay');
+  });
+
+  it('runs volumes in both clusters only by choice', () => {
+    const steps = [[], [['data', 'one']] as const].map((snapshots) =>
+      next({ mode: 'Available', readiness: { ...READY, snapshots } }, { volumesMayDiverge: false }),
+    );
+    assert.deepEqual(steps, ['Starting 5', 'stay']);
   });
 
   it('takes over from a home that has removed the link only on command', () => {
