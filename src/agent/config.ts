@@ -427,7 +427,9 @@ export const agentConfigSchema = z.strictObject({
   registryRetentionDays: integer
     .min(0, 'must be 0 or more')
     .default(30)
-    .describe("How long the cluster's registry keeps a tagged image that no workload names, in days; 0: for ever"),
+    .describe(
+      "How long the cluster's registry keeps the last build of a Compose service that nothing uses, in days; 0: for ever",
+    ),
   imageGcHighPercent: percent
     .default(85)
     .describe(

@@ -17,6 +17,8 @@ export const UNUSED_SINCE = 'registry.skein.dev/unused-since';
 export interface ManifestRecord extends ManifestContent, Descriptor {
   readonly kind: 'manifest';
   readonly repository: Repository;
+  /** It may be deleted when nothing uses it: a deployment has built it, or somebody has deleted its last tag. */
+  readonly expires?: true;
 }
 
 export interface TagRecord {
@@ -46,6 +48,7 @@ export function toConfigMap(record: ImageRecord, namespaceUid: string): ConfigMa
           size: String(record.size),
           blobs: JSON.stringify(record.blobs),
           manifests: JSON.stringify(record.manifests),
+          ...(record.expires && { expires: 'true' }),
         };
   return {
     metadata: {
@@ -79,7 +82,8 @@ function decode({ metadata, data = {} }: ConfigMap): ImageRecord | undefined {
     Number(data['size']),
   ];
   if (!blobs || !manifests || !Number.isSafeInteger(size) || !/^[\w./+-]+$/.test(mediaType ?? '')) return undefined;
-  return { kind: 'manifest', repository, digest, size, mediaType: mediaType ?? '', blobs, manifests };
+  const expiry = data['expires'] === 'true' && ({ expires: true } as const);
+  return { kind: 'manifest', repository, digest, size, mediaType: mediaType ?? '', blobs, manifests, ...expiry };
 }
 
 const decoded = new WeakMap<ConfigMap, ImageRecord | undefined>();

@@ -80,7 +80,7 @@ export async function buildImages(
     const docker = build.tag.split('/').at(-1)?.includes(':') ? build.tag : `${build.tag}:latest`;
     const { image, blobs, sentBlobs, sentBytes } = await (builder
       ? buildOnNode(deployed, context, { ...flags, project, service, builder, repository, check })
-      : pushImage(http.connection, { docker }, { repository, tag: 'latest', check }, context));
+      : pushImage(http.connection, { docker }, { repository, tag: 'latest', isBuilt: true, check }, context));
     context.stdout.write(`${service}: sent ${sentBlobs} of ${blobs} blobs (${(sentBytes / 2 ** 20).toFixed(1)} MiB)\n`);
     images.set(service, image);
   }

@@ -141,7 +141,7 @@ export async function buildBeside(
       log(stripVTControlCharacters(message.log ?? ''));
     }
     await confirm?.();
-    const target = { repository, tag: 'latest', ...(check && { check }) };
+    const target = { repository, tag: 'latest', isBuilt: true, ...(check && { check }) };
     const pushed = pushImage(connection, { archive: Readable.from(lines.rest()), known }, target, { env: {} });
     return await pushed.finally(expect(timeoutMs));
   } finally {

@@ -18,6 +18,8 @@ import { NoRoomError, prepareImage, type KnownLayers, type PreparedImage } from 
 export interface PushTarget {
   readonly repository: Repository;
   readonly tag: string;
+  /** A deployment has built the image, so the registry may delete it when nothing uses it any more. */
+  readonly isBuilt?: boolean;
   /** May refuse the image by throwing, before anything is sent. */
   readonly check?: (architecture: string | undefined) => void;
 }
@@ -52,7 +54,7 @@ async function prepareFromDocker(name: string, directory: string, env: NodeJS.Pr
 async function send(
   connection: HttpConnection,
   { manifest, blobs }: PreparedImage,
-  { repository, tag }: PushTarget,
+  { repository, tag, isBuilt }: PushTarget,
 ): Promise<Pushed> {
   const base = REGISTRY_ROOT + repository.path;
   const isPresent = (digest: string) =>
@@ -82,6 +84,7 @@ async function send(
   await connection.request({
     method: 'PUT',
     path: `${base}/manifests/${tag}`,
+    ...(isBuilt && { query: { built: 'true' } }),
     contentType: OCI_MANIFEST,
     body: manifest,
     timeoutMs: 0,

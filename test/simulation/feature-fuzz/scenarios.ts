@@ -179,7 +179,11 @@ const registry = (world: FeatureWorld): Scenario => ({
     const { uid = '' } = world.find(kinds.NAMESPACES, BYSTANDER)?.metadata ?? {};
     const repository = { namespace: BYSTANDER, path: `${BYSTANDER}/old` };
     const image = { digest: `sha256:${'1'.repeat(64)}`, size: 1, mediaType: OCI_MANIFEST, blobs: [], manifests: [] };
-    await world.create(kinds.CONFIGMAPS, '', toConfigMap({ kind: 'manifest', repository, ...image }, uid));
+    await world.create(
+      kinds.CONFIGMAPS,
+      '',
+      toConfigMap({ kind: 'manifest', repository, expires: true, ...image }, uid),
+    );
     await world.addPod('own-image', { containers: [{ name: 'c', image: `skein.internal/${BYSTANDER}/new:1` }] });
     await world.until('the unused image is found', () =>
       world.list(kinds.CONFIGMAPS).some(({ metadata }) => metadata.annotations?.[UNUSED_SINCE]),

@@ -77,14 +77,22 @@ export class Catalog {
     }
   }
 
-  /** A manifest is removed together with its tags. Throws `MANIFEST_UNKNOWN`. */
+  /**
+   * A manifest is removed together with its tags. What only the removed name has led to expires. Throws
+   * `MANIFEST_UNKNOWN`.
+   */
   async remove(repository: Repository, reference: string): Promise<void> {
-    await this.resolve(repository, reference);
-    const tags = (await this.records(repository.namespace)).flatMap((record) =>
-      record.kind === 'tag' && record.digest === reference && record.repository.path === repository.path
-        ? [record.tag]
-        : [],
-    );
+    const { digest, manifests } = await this.resolve(repository, reference);
+    const own = (await this.records(repository.namespace)).filter((one) => one.repository.path === repository.path);
+    const tagsOf = (target: string) =>
+      own.flatMap((one) => (one.kind === 'tag' && one.digest === target ? one.tag : []));
+    const tags = tagsOf(reference);
+    const isLast = reference === digest || tagsOf(digest).length === 1;
+    const entries = manifests.map((one) => one.digest).filter((one) => tagsOf(one).length === 0);
+    const owner = await this.uidOf(repository.namespace);
+    for (const one of isLast ? own : [])
+      if (one.kind === 'manifest' && [digest, ...entries].includes(one.digest) && one.digest !== reference)
+        await this.client.update(CONFIGMAPS, toConfigMap({ ...one, expires: true }, owner)).catch(unlessAbsent);
     for (const one of [...tags, reference])
       await this.client.delete(CONFIGMAPS, RECORD_NAMESPACE, recordName(repository, one)).catch(unlessAbsent);
   }

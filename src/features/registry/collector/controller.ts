@@ -1,6 +1,6 @@
 /**
- * Removes unused images from the cluster's registry. Each machine then deletes the blobs that nothing refers to any
- * more.
+ * Removes the unused images that deployments have built from the cluster's registry. Each machine then deletes the
+ * blobs that nothing refers to any more.
  */
 import { rfc3339 } from '../../../base/clock.js';
 import type { Stored } from '../../../api/object.js';

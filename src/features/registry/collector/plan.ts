@@ -42,13 +42,7 @@ function usedImage(namespace: string, image: string): ReturnType<typeof parseIma
 export const usedImages = (namespace: string, spec: PodSpec | undefined): UsedImage[] =>
   imagesOf(spec).flatMap((image) => usedImage(namespace, image) ?? []);
 
-/** The image that a signature or an attestation is about, by the tags of cosign and of the OCI referrers schema. */
-function subjectOf(tag: string): string | undefined {
-  const hex = /^sha256-([0-9a-f]{64})(?:\.[a-z]+)?$/.exec(tag)?.[1];
-  return hex && `sha256:${hex}`;
-}
-
-/** `taggedMs` is how long an unused image with a tag is kept. */
+/** Only images that are marked so expire. `taggedMs` is how long an unused one with a tag is kept. */
 export function planCollection(
   maps: readonly Stored<ConfigMap>[],
   images: readonly UsedImage[],
@@ -72,9 +66,6 @@ export function planCollection(
     if (record?.kind !== 'tag') continue;
     targets.set(keyOf(record.repository.path, record.tag), record.digest);
     (manifests.get(keyOf(record.repository.path, record.digest))?.tags ?? orphanedTags).push(map);
-    const subject = subjectOf(record.tag);
-    if (subject && subject !== record.digest && manifests.has(keyOf(record.repository.path, subject)))
-      used.add(keyOf(record.repository.path, record.digest));
   }
   for (const { repository, reference } of images) {
     const digest = isDigest(reference) ? reference : targets.get(keyOf(repository.path, reference));
@@ -85,9 +76,9 @@ export function planCollection(
     for (const { digest } of record.manifests) used.add(keyOf(record.repository.path, digest));
 
   const plan = { unused: [] as Stored<ConfigMap>[], usedAgain: [] as Stored<ConfigMap>[], expired: orphanedTags };
-  for (const [key, { map, tags }] of manifests) {
+  for (const [key, { map, record, tags }] of manifests) {
     const sinceMs = Date.parse(map.metadata.annotations?.[UNUSED_SINCE] ?? '');
-    if (used.has(key)) plan.usedAgain.push(...(Number.isNaN(sinceMs) ? [] : [map]));
+    if (used.has(key) || !record.expires) plan.usedAgain.push(...(Number.isNaN(sinceMs) ? [] : [map]));
     else if (Number.isNaN(sinceMs)) plan.unused.push(map);
     else if (nowMs - sinceMs >= (tags.length > 0 ? taggedMs : UNTAGGED_MS)) plan.expired.push(...tags, map);
   }

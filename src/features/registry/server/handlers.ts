@@ -168,6 +168,7 @@ export class DistributionApi implements RegistryHandlers {
       reference,
       bytes: Buffer.concat(chunks),
       contentType: call.request.headers['content-type'] ?? '',
+      isBuilt: call.url.searchParams.get('built') === 'true',
     };
     const { digest, isRedundant } = await publish(this.deps, push);
     const headers = {

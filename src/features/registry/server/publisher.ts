@@ -30,6 +30,8 @@ export interface Push {
   readonly reference: string;
   readonly bytes: Buffer;
   readonly contentType: string;
+  /** A deployment has built it, and can do so again. */
+  readonly isBuilt?: boolean;
 }
 
 const referencesIn = (records: readonly ImageRecord[]) =>
@@ -56,7 +58,7 @@ function checkReferences(
 /** `isRedundant` is false if a second machine is up but did not take its copy. */
 export async function publish(
   { catalog, store, blobs, uploads }: PublisherDeps,
-  { repository, reference, bytes, contentType }: Push,
+  { repository, reference, bytes, contentType, isBuilt }: Push,
 ): Promise<{ readonly digest: string; readonly isRedundant: boolean }> {
   const digest = `sha256:${createHash('sha256').update(bytes).digest('hex')}`;
   if (isDigest(reference) ? reference !== digest : !isTag(reference))
@@ -86,7 +88,12 @@ export async function publish(
     if ((await blobs.nearestHolder(blob.digest)) === undefined)
       throw new RegistryError('MANIFEST_BLOB_UNKNOWN', `no machine that is up has ${blob.digest}: push again`);
   }
-  await catalog.put(manifest, owner);
+  // A build that gives an image which somebody has pushed does not take it over.
+  const isKept = present.some(
+    (one) =>
+      one.kind === 'manifest' && one.digest === digest && one.repository.path === repository.path && !one.expires,
+  );
+  await catalog.put(isBuilt && !isKept ? { ...manifest, expires: true } : manifest, owner);
   if (reference !== digest) await catalog.put({ kind: 'tag', repository, tag: reference, digest }, owner);
   uploads.forget(
     owner,

@@ -168,7 +168,8 @@ describe("the cluster's registry", () => {
       await client.create(NAMESPACES, { metadata: { name: 'one' } });
       const [catalog, uploads] = [new Catalog(client), new Uploads({ clock, random, store: peer().store })];
       const deps = { ...peer(), catalog, uploads, reader: localReader(catalog, peer().blobs, () => undefined) };
-      const push = (reference: string) => publish(deps, { repository, reference, bytes, contentType: OCI_MANIFEST });
+      const push = (reference: string, isBuilt = false) =>
+        publish(deps, { repository, reference, bytes, contentType: OCI_MANIFEST, isBuilt });
       const one = await catalog.uidOf('one');
       const id = await uploads.begin(one);
       await uploads.use(one, id, (blob) => blob.append(streamOf('layer'), () => undefined));
@@ -231,6 +232,21 @@ describe("the cluster's registry", () => {
       await assert.rejects(publish({ ...before, catalog }, push), { code: 'MANIFEST_BLOB_UNKNOWN' });
       const tag = { kind: 'tag', repository, tag: '1', digest: LAYER.digest } as const;
       await assert.rejects(catalog.put(tag, await before.catalog.uidOf('one')), /deleted during the push/);
+    });
+
+    it('lets it expire only if it was built and never pushed, or its last tag was deleted', async () => {
+      const { push, catalog } = await pushed();
+      const { digest } = await push('latest', true);
+      const expires = async () => (await catalog.resolve(repository, digest)).expires === true;
+      assert.equal(await expires(), false);
+      await catalog.remove(repository, '1');
+      assert.equal(await expires(), false);
+      await catalog.remove(repository, 'latest');
+      assert.equal(await expires(), true);
+      await push('latest', true);
+      assert.equal(await expires(), true);
+      await push('2');
+      assert.equal(await expires(), false);
     });
 
     it('refuses a manifest with a layer that no machine has any more', async () => {

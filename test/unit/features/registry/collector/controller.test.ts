@@ -15,6 +15,7 @@ const manifest = (digit: string, ...entries: string[]): ImageRecord => ({
   size: 1,
   mediaType: OCI_MANIFEST,
   blobs: [],
+  expires: true,
   manifests: entries.map((entry) => ({ digest: digestOf(entry), size: 1 })),
 });
 const tag = (name: string, digit: string): ImageRecord => ({
@@ -35,7 +36,7 @@ describe("collection in the cluster's registry", () => {
   beforeEach(() => void (h = harness()));
   afterEach(() => h.stop());
 
-  it('keeps what a workload names with the entries of its index, tagged images for some days, and others for one', async () => {
+  it('keeps what a workload names with the entries of its index, tagged builds for some days, and others for one', async () => {
     const records = [
       manifest('1', '2'),
       manifest('2'),
@@ -56,16 +57,18 @@ describe("collection in the cluster's registry", () => {
     assert.deepEqual(left(), []);
   });
 
-  it("keeps an image that is named by a peer's address, and its signature for as long as the image", async () => {
-    const signature = `sha256-${'1'.repeat(64)}.sig`;
-    for (const record of [manifest('1'), tag('used', '1'), manifest('2'), tag(signature, '2')])
+  it("keeps a build that is named by a peer's address, and for ever what people have pushed", async () => {
+    const pushed = (digit: string) =>
+      toConfigMap({ ...manifest(digit), expires: undefined } as unknown as ImageRecord, 'uid');
+    for (const record of [manifest('1'), tag('used', '1'), tag('chart', '2')])
       await h.client.create(CONFIGMAPS, toConfigMap(record, 'uid'));
+    for (const digit of ['2', '3']) await h.client.create(CONFIGMAPS, pushed(digit));
     await h.client.create(REPLICASETS, replicaSet(0, { template: template('192.0.2.1:6443/ns/web:used') }));
     await h.run(registryImagesController(h, 2));
     await h.clock.advance(3 * DAY_MS);
-    assert.deepEqual(left(), ['1', '2', signature, 'used']);
+    assert.deepEqual(left(), ['1', '2', '3', 'chart', 'used']);
     await h.client.delete(REPLICASETS, 'ns', 'web');
     await h.clock.advance(6 * DAY_MS);
-    assert.deepEqual(left(), []);
+    assert.deepEqual(left(), ['2', '3', 'chart']);
   });
 });
