@@ -24,7 +24,7 @@ export async function connectToPod(clock: Clock, sandbox: Sandbox, port: number,
 
 /**
  * Writes one byte when connected, then relays; a failure is its standard error and exit code 1. After SIGTERM it exits
- * as soon as it has passed all input on.
+ * as soon as it has passed all input on. After SIGUSR2 it resets the connection; a kill would only close it.
  */
 const RELAY = `
 const s = require('net').connect({ host: 'localhost', port: +process.argv[1], allowHalfOpen: true });
@@ -32,6 +32,7 @@ s.on('connect', () => { process.stdout.write('+'); process.stdin.pipe(s); s.pipe
 s.on('error', (e) => { process.stderr.write(e.message || e.code || 'failed'); process.exitCode = 1; process.stdin.destroy(); });
 s.on('end', () => process.stdout.end());
 s.on('close', () => process.stdin.destroy());
+process.on('SIGUSR2', () => { try { s.resetAndDestroy(); } finally { process.exit(); } });
 process.on('SIGTERM', () => (s.writableFinished ? process.exit() : s.on('finish', () => process.exit())));
 `;
 
@@ -109,7 +110,7 @@ class RelayConnection extends Duplex {
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     // The end of an upload may still be in the relay.
-    this.child.kill(this.writableFinished ? 'SIGTERM' : 'SIGKILL');
+    this.child.kill(this.writableFinished ? 'SIGTERM' : 'SIGUSR2');
     this.child.stdout.resume();
     done(error);
   }

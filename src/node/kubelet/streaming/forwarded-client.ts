@@ -3,7 +3,8 @@
  *
  * Clients of port-forward know no half-close from the pod: they take it for the end, and stop sending. A half-close
  * cannot be told from a close either. So while an upload may be under way, the pod's end is held back until the client
- * has ended too, or has been silent for a while.
+ * has ended too, or has been silent for a while. If the client has been told first, its own end may be that of an
+ * upload that was cut short, so the pod gets a reset in place of it.
  */
 import { Duplex, type Readable, type Writable } from 'node:stream';
 import type { Cancel, Clock } from '../../../base/clock.js';
@@ -27,6 +28,9 @@ export class ForwardedClient extends Duplex {
   private receivedBytes = 0;
   private isAnswered = false;
   private isPodGone = false;
+  /** The client has been told of the pod's end before its own. */
+  private isToldFirst = false;
+  private pod: Duplex | undefined;
   /** Set while the pod's end is held back. */
   private held: { readonly release: () => void; readonly stopWaiting: Cancel } | undefined;
   private readonly hasLeft = deferred();
@@ -38,6 +42,7 @@ export class ForwardedClient extends Duplex {
     super();
     const { input } = streams;
     input.on('end', () => {
+      if (this.isToldFirst) return this.breakOff();
       this.push(null);
       this.held?.release();
     });
@@ -49,6 +54,7 @@ export class ForwardedClient extends Duplex {
 
   /** Resolves when both ends are closed. */
   async relayTo(pod: Duplex): Promise<void> {
+    this.pod = pod;
     pod.once('close', () => {
       this.isPodGone = true;
       this.held?.release();
@@ -80,6 +86,7 @@ export class ForwardedClient extends Duplex {
     const { input, output, isHeldUp } = this.streams;
     const release = () => {
       this.stopHolding();
+      this.isToldFirst = !input.readableEnded;
       output.end();
       done();
     };
@@ -99,6 +106,15 @@ export class ForwardedClient extends Duplex {
     this.streams.input.destroy();
     this.streams.output.end();
     done(error);
+  }
+
+  /** Hands the pod what is left. The relay resets its connection when this stream closes without having ended. */
+  private breakOff(): void {
+    const { pod } = this;
+    this.leave();
+    if (!pod?.writable) return void this.destroy();
+    this.unpipe(pod);
+    pod.write((this.read() as Buffer | null) ?? Buffer.alloc(0), () => this.destroy());
   }
 
   private stopHolding(): void {

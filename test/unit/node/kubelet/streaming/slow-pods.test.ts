@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, request, type IncomingMessage, type Server } from 'node:http';
-import type { AddressInfo, Socket } from 'node:net';
+import { connect, createServer as createTcpServer, type AddressInfo, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { WebSocket } from 'ws';
 import { SILENCE_MS } from '../../../../../src/node/kubelet/streaming/forwarded-client.js';
@@ -114,8 +114,25 @@ describe('streaming with a pod that reads slowly', () => {
     await once(data, 'end');
     await once(data.end(Buffer.alloc(300_000)), 'finish');
     program.wake();
-    await once(program, 'finish');
-    assert.equal(program.bytes, 'request'.length + 300_000);
+    await once(program, 'close');
+    assert.deepEqual([program.bytes, program.writableFinished], ['request'.length + 300_000, false]);
+  });
+
+  it('resets a pod whose upload was ended by a client that had been told of its end in a pause', async () => {
+    const inPod = createTcpServer({ allowHalfOpen: true }).listen(0, '127.0.0.1');
+    await once(inPod, 'listening');
+    const target = connect({ port: (inPod.address() as AddressInfo).port, host: '127.0.0.1', allowHalfOpen: true });
+    const [reader] = (await once(inPod, 'connection')) as [Socket];
+    inPod.close();
+    program = target as unknown as Program;
+    const data = await forwarded();
+    data.write(PIECE);
+    await until('the first part is there', () => reader.resume().bytesRead === PIECE.length);
+    reader.end();
+    await until('the end is held back', () => target.readableEnded && clock.pending === 1);
+    await Promise.all([once(data, 'end'), clock.advance(2 * SILENCE_MS)]);
+    data.end();
+    await assert.rejects(once(reader, 'end'), { code: 'ECONNRESET' });
   });
 
   it('delivers what a client of WebSocket channels sent before it closed', async () => {
