@@ -48,6 +48,8 @@ export const MAX_RESTARTS = 'skein.dev/max-restarts';
  * {@link AWAIT_PORTS_SECONDS} anyway.
  */
 export const AWAITED_PORTS = 'skein.dev/await-ports';
+/** On a pod: variables of the image that its containers do not get, separated by commas. */
+export const UNSET_VARIABLES = 'skein.dev/unset-variables';
 /** On a pod: the signal that asks a container to stop, in place of the image's. */
 export const STOP_SIGNAL = 'skein.dev/stop-signal';
 /** On a pod: resource limits as `nofile=SOFT:HARD`, separated by commas; -1 is no limit. */
@@ -76,6 +78,7 @@ export const PER_CONTAINER = [
   RESTART,
   MAX_RESTARTS,
   AWAITED_PORTS,
+  UNSET_VARIABLES,
   STOP_SIGNAL,
   ULIMITS,
   DOCKER_SOCKET,

@@ -2,6 +2,7 @@
 import type { Command } from 'commander';
 import { EXEC_AS } from '../../api/skein/exec-as.js';
 import { addProjectOptions, repeated, variablesOf, type ProjectFlags } from '../compose/project-flags.js';
+import { withProjectValues } from '../compose/variables.js';
 import { addConnectionOptions, connect } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { SilentExit, UsageError } from '../failure.js';
@@ -52,13 +53,28 @@ function withoutFlags(command: Command, words: string[]): string[] {
 
 /** The exec API has no user, variables or working directory. */
 function wrapped(words: readonly string[], { env, workdir, user }: Flags, context: CliContext): string[] {
-  const variables = variablesOf(env, context).map(([name, value]) => `${name}=${value}`);
+  const set = variablesOf(env, context);
+  // As in Docker, a name that has no value anywhere is unset.
+  const unset = (env ?? []).filter((text) => !text.includes('=') && !set.some(([name]) => name === text));
+  const variables = [...unset.flatMap((name) => ['-u', name]), ...set.map(([name, value]) => `${name}=${value}`)];
   return [
     ...(user === undefined ? [] : [EXEC_AS, user]),
     ...(workdir === undefined ? [] : ['sh', '-c', 'cd -- "$1" && shift && exec "$@"', 'sh', workdir]),
     ...(variables.length === 0 ? [] : ['env', ...variables]),
     ...words,
   ];
+}
+
+/** A project that only `--project-name` names has no files here. */
+async function projectVariables(flags: Flags, context: CliContext): Promise<string[]> {
+  const { projectHere } = await import('../compose/operations/deployed.js');
+  const hasFiles = (flags.file ?? flags.envFile ?? flags.projectDirectory) !== undefined || !flags.projectName;
+  const isAsked = flags.env?.some((text) => !text.includes('=')) === true;
+  if (!isAsked) return flags.env ?? [];
+  const found = projectHere(context, hasFiles ? flags : {});
+  if (found instanceof Error && hasFiles) throw found;
+  const isMeant = found && !(found instanceof Error) && (hasFiles || found.name === flags.projectName);
+  return withProjectValues(flags.env, isMeant ? found : undefined);
 }
 
 async function podNamed(target: string, flags: Flags, context: CliContext) {
@@ -79,7 +95,8 @@ async function exec(command: Command, target: string, rest: string[], context: C
   const tty = wantsTerminal(flags.tty, project !== undefined, context);
   const place = await (project?.replica(target, flags.index) ?? podNamed(target, flags, context));
   const stdin = flags.stdin ?? project !== undefined;
-  const remote = { ...place, command: wrapped(words, flags, context), stdin, tty };
+  const env = project && flags.env ? await projectVariables(flags, context) : (flags.env ?? []);
+  const remote = { ...place, command: wrapped(words, { ...flags, env }, context), stdin, tty };
   const exitCode = await runRemote(remote, flags, context);
   if (exitCode !== 0) throw new SilentExit(exitCode);
 }

@@ -21,6 +21,7 @@ import {
 } from '../compose/project-flags.js';
 import { explained, projectWith } from '../compose/project.js';
 import { openSession, sourceOf } from '../compose/session.js';
+import { withProjectValues } from '../compose/variables.js';
 import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { SilentExit, UsageError } from '../failure.js';
@@ -95,8 +96,8 @@ async function run(key: string, command: readonly string[], flags: Flags, contex
   if (flags.publish && flags.servicePorts) throw new UsageError('--publish cannot be used with --service-ports');
   const isAttached = !flags.detach;
   const tty = isAttached && wantsTerminal(flags.tty, true, context);
-  const overrides = { ...flags, command, variables: variablesOf(flags.env, context) };
   const written = projectWith([key], flags, context);
+  const overrides = { ...flags, command, variables: variablesOf(withProjectValues(flags.env, written), context) };
   const project = explained(() => withOverrides(written, key, overrides));
   // Standard output belongs to the command.
   const quiet = { ...context, stdout: context.stderr };

@@ -1,6 +1,6 @@
 /** What a service runs and how it is checked: command, environment, health check and hooks. */
 import { compareText } from '../../base/text-order.js';
-import { AWAITED_PORTS, MAX_AWAITED_PORTS } from '../../api/skein/docker-annotations.js';
+import { AWAITED_PORTS, MAX_AWAITED_PORTS, UNSET_VARIABLES } from '../../api/skein/docker-annotations.js';
 import { configMapKey } from '../../api/names.js';
 import { NEVER_FAILS, SLEEP_AFTER, START_PERIOD } from '../../api/skein/sleep.js';
 import type { LifecycleHandler } from '../../api/types/core-v1.js';
@@ -45,11 +45,13 @@ function hook(field: Field, difference: string): LifecycleHandler | undefined {
 
 /**
  * Variables go into a Secret, since many are passwords. Only names that a Secret cannot hold are written into the pod.
+ * As in Docker, a name without a value takes the image's variable away.
  */
 export function addEnvironment(draft: Draft): void {
-  const variables = draft.service
-    .get('environment')
-    .entries()
+  const written = draft.service.get('environment').entries();
+  const unset = written.flatMap(([name, field]) => (field.isSet ? [] : name)).toSorted(compareText);
+  if (unset.length > 0) draft.podAnnotations[UNSET_VARIABLES] = unset.join();
+  const variables = written
     .filter(([, field]) => field.isSet)
     .map(([name, field]) => ({ name, value: field.text() ?? '' }))
     .toSorted((a, b) => compareText(a.name, b.name));

@@ -1,4 +1,4 @@
-/** The stop signal, named groups and resource limits that a pod's annotations give a container. */
+/** The stop signal, named groups, unset variables and resource limits that a pod's annotations give a container. */
 import {
   containerAnnotation,
   IMAGE_GROUPS,
@@ -9,6 +9,7 @@ import {
   STOP_SIGNAL,
   ULIMIT_NAMES,
   ULIMITS,
+  UNSET_VARIABLES,
 } from '../../api/skein/docker-annotations.js';
 import type { Container, Pod } from '../../api/types/core-v1.js';
 import type { ContainerConfig, Ulimit } from '../runtime/runtime.js';
@@ -38,14 +39,18 @@ function groupNamesOf({ metadata, spec }: Pod, { name }: Container): string[] | 
 export function processSettings(
   pod: Pod,
   spec: Container,
-): Pick<ContainerConfig, 'stopSignal' | 'ulimits' | 'groupNames'> {
+): Pick<ContainerConfig, 'stopSignal' | 'ulimits' | 'groupNames' | 'unsetEnv'> {
   const [signal, limits] = [STOP_SIGNAL, ULIMITS].map((key) => containerAnnotation(pod.metadata, key, spec.name));
   const stopSignal = signal === undefined ? undefined : signalNumberOf(signal);
   if (signal !== undefined && stopSignal === undefined)
     throw new ContainerConfigError(`${STOP_SIGNAL}: ${JSON.stringify(signal.slice(0, 60))} is not a signal`);
   const ulimits = limits?.split(',', ULIMIT_NAMES.length).map((text) => ulimitOf(text, spec));
   const groupNames = groupNamesOf(pod, spec);
+  const unsetEnv = containerAnnotation(pod.metadata, UNSET_VARIABLES, spec.name)
+    ?.split(',')
+    .filter((name) => /^[^=\0]+$/.test(name));
   return {
+    ...(unsetEnv && { unsetEnv }),
     ...(groupNames && { groupNames }),
     ...(stopSignal === undefined ? {} : { stopSignal }),
     ...(ulimits && { ulimits }),

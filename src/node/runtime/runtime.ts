@@ -142,6 +142,8 @@ export interface ContainerConfig {
   readonly args: readonly string[] | undefined;
   readonly workingDir: string | undefined;
   readonly env: readonly (readonly [name: string, value: string])[];
+  /** The image's variables that are left out, unless `env` has them. A CRI runtime can only make them empty. */
+  readonly unsetEnv?: readonly string[];
   readonly mounts: readonly Mount[];
   readonly resources: ContainerResources;
   readonly user: string | undefined;
@@ -403,6 +405,9 @@ export interface Runtime {
   /** Writes a `docker save` archive. */
   saveImage(reference: string): Promise<Readable>;
 }
+
+export const unsetNames = ({ env, unsetEnv = [] }: ContainerConfig): string[] =>
+  unsetEnv.filter((name) => !env.some(([other]) => other === name));
 
 export type RuntimeErrorCode =
   | 'ERR_RUNTIME_UNREACHABLE'

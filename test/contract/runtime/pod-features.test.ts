@@ -163,6 +163,14 @@ for (const kind of ['containerd', 'docker'] as const) {
       await assert.rejects(run('unnamed', { groupNames: ['video'] }), /unable to find group video/i);
     });
 
+    it("takes a variable away from the image's, unless the container sets it", async () => {
+      const id = await run('unset', { env: [['KEPT', 'yes']], unsetEnv: ['KEPT', 'HOSTNAME'] });
+      assert.equal(
+        await shell(runtime, id, "tr '\\0' '\\n' </proc/1/environ | grep -E '^(KEPT|HOSTNAME)'"),
+        'KEPT=yes',
+      );
+    });
+
     it('counts the inodes that a container has written', async () => {
       const id = await run('writer');
       const before = (await runtime.diskUse(id, true))!;

@@ -72,10 +72,10 @@ async function open(name: string, flags: ProjectFlags, context: CliContext): Pro
 export const openProject = (flags: ProjectFlags, context: CliContext): Promise<DeployedProject> =>
   open(flags.projectName ?? loadProject(flags, context, () => undefined).name, flags, context);
 
-/** The project in the working directory; or why it cannot be read; or undefined if there is none. */
-function projectHere(context: CliContext): Project | CliError | undefined {
+/** The project in the working directory, or of the flags; or why it cannot be read; or undefined if there is none. */
+export function projectHere(context: CliContext, flags: ProjectFlags = {}): Project | CliError | undefined {
   try {
-    return loadProject({}, context, () => undefined);
+    return loadProject(flags, context, () => undefined);
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
     return error.cause instanceof NoProjectError ? undefined : error;

@@ -148,6 +148,7 @@ function environment(config: ContainerConfig, image: ImageConfig, hostname: stri
     const [name = ''] = text.split('=', 1);
     values.set(name, text.slice(name.length + 1));
   }
+  for (const name of config.unsetEnv ?? []) values.delete(name);
   for (const [name, value] of config.env) values.set(name, value);
   return Array.from(values, ([name, value]) => `${name}=${value}`);
 }

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { MASKED, NETWORK_SYSCTLS, READ_ONLY, type Host } from '../containerd/specification.js';
 import { beyondTheApi, bindOf } from '../docker/devices.js';
 import { podCgroupOf } from '../pod-cgroups.js';
-import { RuntimeError } from '../runtime.js';
+import { unsetNames, RuntimeError } from '../runtime.js';
 import type { CgroupLimits, Container, ContainerConfig, Mount, PodIdentity, SandboxConfig } from '../runtime.js';
 import { GROUPS_POLICY, NAMESPACE_MODE, PROFILE, PROPAGATION } from './api.js';
 import type { Profile } from './profile.js';
@@ -191,7 +191,10 @@ export function containerRequest(
       command: config.command,
       args: config.args,
       workingDir: config.workingDir,
-      env: config.env.map(([variable, value]) => ({ key: variable, value })),
+      env: [
+        ...unsetNames(config).map((key) => ({ key, value: '' })),
+        ...config.env.map(([key, value]) => ({ key, value })),
+      ],
       ...mountsAndDevices(config, machine),
       labels: { ...config.labels, ...labelsOf(pod, machine.scope), 'io.kubernetes.container.name': name },
       annotations: { ...config.devices?.annotations, [FACTS_ANNOTATION]: JSON.stringify(facts) },

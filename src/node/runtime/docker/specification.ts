@@ -2,6 +2,7 @@
 import { ulimitsOf } from '../open-files.js';
 import { podCgroupOf } from '../pod-cgroups.js';
 import {
+  unsetNames,
   RuntimeError,
   type CgroupLimits,
   type ContainerConfig,
@@ -180,7 +181,7 @@ export function containerSpecification(
     ...(start ? { Entrypoint: start.command, Cmd: [] } : programOf(config)),
     ...(config.workingDir === undefined ? {} : { WorkingDir: config.workingDir }),
     ...(config.user === undefined ? {} : { User: config.user }),
-    Env: config.env.map(([name, value]) => `${name}=${value}`),
+    Env: [...unsetNames(config), ...config.env.map(([name, value]) => `${name}=${value}`)],
     Labels: { ...containerLabels(config, setting.scope), ...(start ? { [LABEL.start]: start.directory } : {}) },
     ...(config.stopSignal === undefined ? {} : { StopSignal: String(config.stopSignal) }),
     OpenStdin: config.stdin,
