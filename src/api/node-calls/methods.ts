@@ -46,7 +46,9 @@ export const NODE_METHODS = {
     callers: READS_IMAGE,
     route: 'GET /skein/images?ref&platform',
     parameters: { ref: text, platform: optional(text) },
-    result: { json: record({ id: text, sizeBytes: number, allowed: optional(listOf(text)) }) },
+    result: {
+      json: record({ id: text, sizeBytes: number, allowed: optional(listOf(text)), digests: optional(listOf(text)) }),
+    },
     deadline: { answerMs: 10 * SECOND, silenceMs: MINUTE },
   },
   /** Sends a `docker save` archive. The engine writes all of it to disk before the first byte. */

@@ -35,8 +35,11 @@ export interface ImageSettings {
   };
 }
 
+/** For a runtime whose images have no configuration. */
+export const NO_SETTINGS: ImageSettings = { Volumes: [], ExposedPorts: [] };
+
 export interface ImageReport {
-  /** The image ID as in a container's status: `REPOSITORY@sha256:…` if a registry's digest is known. */
+  /** `REPOSITORY@sha256:…` if the digest in the image's registry is known, and else the engine's id. */
   readonly id: string;
   /** Absent if the runtime does not report them. */
   readonly settings?: ImageSettings | undefined;

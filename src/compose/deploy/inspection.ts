@@ -10,7 +10,7 @@ import type { Container, Pod, PodSpec } from '../../api/types/core-v1.js';
 import { safeSuffix } from '../../base/random.js';
 import { sameJson } from '../../base/same-json.js';
 import { present } from '../translate/draft.js';
-import type { ImageWish } from '../translate/images.js';
+import { digestOf, pinnedName, type ImageWish } from '../translate/images.js';
 import { objectName, PROJECT_LABEL } from '../translate/names.js';
 import type { KnownImage } from '../translate/options.js';
 import type { Translation } from '../translate/translate.js';
@@ -22,9 +22,7 @@ import { DeployError, PullError, type Environment } from './environment.js';
 
 /** A pod that an interrupted `up` left behind ends after this. The next inspection then deletes it. */
 const DEADLINE_SECONDS = 3_600;
-/**
- * The timeout for scheduling a pod. If it gets no machine, the service will not either, and the rollout reports why.
- */
+/** How long the scheduler may refuse a pod. If it gets no machine, the service would get none either. */
 const SCHEDULING_MS = 10_000;
 
 export interface Inspection {
@@ -33,8 +31,10 @@ export interface Inspection {
   readonly specs: readonly PodSpec[];
   /** The image of a running container. It is not announced, and a failure only leaves it unknown. */
   readonly isOptional?: boolean;
-  /** An earlier `up` has pulled this image, so it is not announced. */
+  /** The service has this image already. It is read by its digest, and not announced. */
   readonly isUnchanged?: boolean;
+  /** No registry had the service's image, so the machine's own tag counts if the pull fails. */
+  readonly mayBeLocal?: boolean;
   /** The service runs, and its file names no platform. An image for another CPU must not replace it. */
   readonly needsOwnPlatform?: boolean;
   /** Replaces one of `specs` when its machine no longer runs this service, which is how a lost machine shows. */
@@ -87,6 +87,11 @@ const nodesOf = (service: string, pods: readonly Pod[]) =>
 const isLost = (node: string | undefined, pods: readonly Pod[]) =>
   pods.some((one) => one.spec?.nodeName === node && readyCondition(one)?.reason === NOT_ANSWERING);
 
+/** Whether the registry is asked what the tag names now. */
+export const asksRegistry = ({ reference, pull }: ImageWish, pullsAll: boolean): boolean =>
+  !reference.includes('@') &&
+  (pull === 'always' || (pullsAll && pull !== 'never') || reference.startsWith(`${CLUSTER_REGISTRY}/`));
+
 /** Plans inspections of the images that are new, or whose tags are to be resolved again. */
 export function planInspections(
   { services }: Translation,
@@ -104,26 +109,27 @@ export function planInspections(
       sysctls && !pods.some((one) => isReady(one) && sameJson(one.spec?.securityContext?.sysctls, sysctls));
     return images.flatMap((wish): Inspection[] => {
       const { service, reference, pull } = wish;
-      const isAsked =
-        pull === 'always' || (pullsAll && pull !== 'never') || reference.startsWith(`${CLUSTER_REGISTRY}/`);
-      const isPulled = isAsked && !reference.includes('@');
+      const isPulled = asksRegistry(wish, pullsAll);
       const before = known.get(service);
-      const isUnchanged = before?.reference === reference && !isPulled;
+      const isUnchanged = before?.reference === reference && !isPulled && !(pullsAll && !reference.includes('@'));
       if (isUnchanged && before.settings && !hasNewSysctls) return [];
       const own = containersOf(workload).find(({ name }) => name === objectName(service));
       const policy = isPulled ? 'Always' : pull === 'never' ? 'Never' : 'IfNotPresent';
-      const specAt = (place: object) => inspectionSpec(reference, policy, own, { ...place, securityContext });
+      const image = isUnchanged ? pinnedName(before) : reference;
+      const specAt = (place: object) => inspectionSpec(image, policy, own, { ...place, securityContext });
       const scheduled = specAt({ affinity: pod.affinity, nodeSelector: pod.nodeSelector });
       const specs = nodes.size > 0 ? Array.from(nodes, (nodeName) => specAt({ nodeName })) : [scheduled];
       const needsOwnPlatform = nodes.size > 0 && !pod.nodeSelector?.['kubernetes.io/arch'];
       const elsewhere = { service: serviceOf(workload), spec: scheduled };
-      return [{ wish, isPulled, specs, isUnchanged, needsOwnPlatform, elsewhere }];
+      const mayBeLocal = isPulled && pull !== 'always' && before?.reference === reference && !before.id.includes('@');
+      return [{ wish, isPulled, specs, isUnchanged, mayBeLocal, needsOwnPlatform, elsewhere }];
     });
   });
 }
 
 export type Outcome =
-  | { readonly type: 'waiting' | 'unscheduled' | 'unknown' }
+  | { readonly type: 'waiting' | 'unknown' }
+  | { readonly type: 'unscheduled'; readonly refusal: string | undefined }
   | { readonly type: 'failed'; readonly text: string; readonly isUnpulled?: boolean }
   | { readonly type: 'read'; readonly report: ImageReport };
 
@@ -137,25 +143,23 @@ export function outcomeOf(pod: Pod): Outcome {
   if (phase === 'Failed' && !status) return { type: 'failed', text: rejectionText(pod) };
   const wasRun = status?.state?.running ?? status?.state?.terminated;
   if (wasRun || /^(ImageInspected|CreateContainer|RunContainer)/.test(reason)) return { type: 'unknown' };
-  return { type: pod.spec?.nodeName ? 'waiting' : 'unscheduled' };
+  const refusal = pod.status?.conditions?.find((one) => one.reason === 'Unschedulable')?.message;
+  return pod.spec?.nodeName ? { type: 'waiting' } : { type: 'unscheduled', refusal };
 }
 
 /** An image that has not changed keeps its record, and so its pods. */
 export function knownAfter(
-  { wish, isPulled }: Inspection,
+  { wish, isUnchanged }: Inspection,
   report: ImageReport,
   before: KnownImage | undefined,
 ): KnownImage {
   const { reference } = wish;
-  // The earlier settings remain the best guess, but only under the earlier name.
-  if (!report.settings && before?.settings && before.reference !== reference) return before;
-  const isSame = before?.reference === reference && before.id === report.id;
-  const isPinned = isSame && wish.pull !== 'always' ? before.isPinned : isPulled && report.id.includes('@');
-  const settings = report.settings ?? (isSame ? before.settings : undefined);
+  const id = isUnchanged && before?.isPinned ? before.id : report.id;
+  const { settings } = report;
   return {
     reference,
-    isPinned,
-    id: report.id,
+    isPinned: !reference.includes('@') && digestOf(id) !== undefined,
+    id,
     ...(settings && { settings }),
     ...(report.keepsVolumes && { keepsVolumes: true }),
   };
@@ -171,10 +175,40 @@ export function pushAdvice(outcome: Outcome, reference: string, namespace: strin
   );
 }
 
+/** Without its settings, the image's `VOLUME`s would get no claim. */
+const unreadError = ({ service, reference }: ImageWish, why: string) =>
+  new DeployError(
+    `${printable(`${service}: ${reference} cannot be read, so its VOLUMEs would not be kept: ${why}`)}\nNothing was changed.`,
+  );
+
+/** Why an inspection that has ended gives no settings; undefined if it does. */
+function failureOf({ wish, isUnchanged }: Inspection, outcome: Outcome, node: string | undefined, namespace: string) {
+  const { service, reference } = wish;
+  if (outcome.type === 'read' && outcome.report.settings) return undefined;
+  if (outcome.type === 'read' || outcome.type === 'unknown')
+    return unreadError(
+      wish,
+      `the node ${node} does not report them. Place the service on another with deploy.placement`,
+    );
+  if (outcome.type === 'unscheduled')
+    return unreadError(wish, `no node takes it. Run this again when one can: ${outcome.refusal ?? 'timed out'}`);
+  const text = outcome.type === 'failed' ? outcome.text : `timed out while ${reference} is being pulled`;
+  const mayPass = outcome.type !== 'failed' || outcome.isUnpulled;
+  const advice = isUnchanged
+    ? '\nThat is the image that the service has had. To get the one that its tag names now, run skein up --pull.'
+    : pushAdvice(outcome, reference, namespace);
+  return new (mayPass ? PullError : DeployError)(`${service}: ${printable(text)}${advice}\nNothing was changed.`);
+}
+
+const withoutPull = (spec: PodSpec): PodSpec => ({
+  ...spec,
+  containers: spec.containers.map((one) => ({ ...one, imagePullPolicy: 'IfNotPresent' })),
+});
+
 const wrongPlatformText = ({ service, reference }: ImageWish, platform: string, node = '') =>
   printable(`${service}: ${reference} is for ${platform}, which ${node} cannot run`);
 
-/** Resolves with what is known of the images then. Throws if one cannot be pulled. */
+/** Resolves with what is known of the images then. Throws if one cannot be pulled or read. */
 export async function inspectImages(
   client: ProjectClient,
   inspections: readonly Inspection[],
@@ -183,7 +217,7 @@ export async function inspectImages(
   { clock, random, report }: Environment,
 ): Promise<Map<string, KnownImage>> {
   const known = new Map(before);
-  const waiting = new Map<string, { inspection: Inspection; node: string | undefined; sinceMs: number }>();
+  const waiting = new Map<string, { inspection: Inspection; spec: PodSpec; sinceMs: number }>();
   // Other commands may be inspecting images at the same time.
   const own = new Set<string | undefined>();
   async function start(inspection: Inspection, spec: PodSpec): Promise<void> {
@@ -192,7 +226,12 @@ export async function inspectImages(
     const metadata = { name, namespace: client.namespace, labels, annotations: { [INSPECT_IMAGE]: 'true' } };
     own.add(name);
     if (await client.create({ apiVersion: 'v1', kind: 'Pod', metadata, spec }))
-      waiting.set(name, { inspection, node: spec.nodeName, sinceMs: clock.monotonicMs() });
+      waiting.set(name, { inspection, spec, sinceMs: clock.monotonicMs() });
+    else if (!inspection.isOptional)
+      throw unreadError(
+        inspection.wish,
+        `you need the right to create pods in ${client.namespace}, and room in its quota`,
+      );
   }
   for (const pod of await client.pods()) if (hasExpired(pod, clock.nowMs())) await client.discard(pod);
   try {
@@ -206,8 +245,8 @@ export async function inspectImages(
       const pods = await client.pods();
       const nowMs = clock.monotonicMs();
       // A pod that this loop starts is not among `pods`.
-      for (const [name, { inspection, node, sinceMs }] of Array.from(waiting)) {
-        const { service, reference } = inspection.wish;
+      for (const [name, { inspection, spec, sinceMs }] of Array.from(waiting)) {
+        const [{ service }, node] = [inspection.wish, spec.nodeName];
         const pod = pods.find(({ metadata }) => metadata.name === name);
         const outcome: Outcome = pod
           ? outcomeOf(pod)
@@ -218,17 +257,18 @@ export async function inspectImages(
           await start(inspection, elsewhere.spec);
           continue;
         }
-        const isPending =
-          outcome.type === 'waiting' || (outcome.type === 'unscheduled' && nowMs - sinceMs < SCHEDULING_MS);
+        if (inspection.mayBeLocal && outcome.type === 'failed' && outcome.isUnpulled) {
+          waiting.delete(name);
+          report.progress(`${service}: no registry gives the image, so the machine's own is used\n`);
+          await start({ ...inspection, mayBeLocal: false }, withoutPull(spec));
+          continue;
+        }
+        const isRefused = outcome.type === 'unscheduled' && outcome.refusal && nowMs - sinceMs >= SCHEDULING_MS;
+        const isPending = outcome.type === 'waiting' || (outcome.type === 'unscheduled' && !isRefused);
         const isInVain = inspection.isOptional === true && isLost(node, pods);
         if (isPending && !isInVain && nowMs - startMs <= timeoutMs) continue;
-        if ((isPending || outcome.type === 'failed') && !inspection.isOptional) {
-          const text = outcome.type === 'failed' ? outcome.text : `timed out while ${reference} is being pulled`;
-          const mayPass = outcome.type !== 'failed' || outcome.isUnpulled;
-          throw new (mayPass ? PullError : DeployError)(
-            `${service}: ${printable(text)}${pushAdvice(outcome, reference, client.namespace)}\nNothing was changed.`,
-          );
-        }
+        const failure = failureOf(inspection, outcome, pod?.spec?.nodeName, client.namespace);
+        if (failure && !inspection.isOptional) throw failure;
         // An image that already runs is only labeled wrongly.
         if (outcome.type === 'read' && outcome.report.wrongPlatform && outcome.report.id !== before.get(service)?.id) {
           const text = wrongPlatformText(inspection.wish, outcome.report.wrongPlatform, pod?.spec?.nodeName);

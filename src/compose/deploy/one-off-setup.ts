@@ -15,6 +15,7 @@ import { DeployError, refuse } from './environment.js';
 import { check, execute } from './execute.js';
 import { joining } from './exposure.js';
 import { refuseUnfinished } from './import-marks.js';
+import { awaitsUp } from './kept-images.js';
 import { isSuspended, planStart } from './lifecycle-plan.js';
 import { withLock } from './lock.js';
 import { observe, type Observed } from './observe.js';
@@ -92,7 +93,9 @@ export async function setUp(unlocked: Session, source: Source, request: SetupReq
   choose(source.translate(first));
   if (!(await unlocked.client.hasNamespace())) await unlocked.client.createNamespace();
   const build = request.build ? 'always' : 'missing';
-  const images = await resolveImages(unlocked, source, first, { choose, build, pulls: () => false });
+  // A migration that is run between `pull` and `up` is meant for the new image.
+  const pulls = ({ images }: ServicePlan) => images.some(({ reference }) => awaitsUp(reference, first.existing));
+  const images = await resolveImages(unlocked, source, first, { choose, build, pulls });
   const lack = lackOf(unlocked, source, request, first, images);
   if (lack.isComplete) return lack.setup;
   return withLock(unlocked, 'run', async (session) => {

@@ -4,13 +4,14 @@ import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
 import type { Warn } from '../problems.js';
 import type { Project } from '../read/project.js';
 import type { Build } from '../translate/builds.js';
-import { recordedImages } from '../translate/images.js';
+import { recordedImages, type ImageWish } from '../translate/images.js';
 import { objectName } from '../translate/names.js';
 import type { KnownImage } from '../translate/options.js';
 import type { ServicePlan, TranslateOptions, Translation } from '../translate/translate.js';
 import { claimsOf, containersOf } from './changes.js';
 import { refuse } from './environment.js';
-import { inspectImages, planInspections } from './inspection.js';
+import { asksRegistry, inspectImages, planInspections } from './inspection.js';
+import { awaitsUp, keptImage, rememberPulls } from './kept-images.js';
 import type { Observed } from './observe.js';
 import { isWorkload } from './project-client.js';
 import type { Session } from './session.js';
@@ -47,13 +48,41 @@ export function deployedImages({ builds }: Translation, existing: readonly KubeO
   return { images: new Map(built), knownImages: recordedImages(existing) };
 }
 
+/** Resolves with the known images, of which those of these services are read and pinned. */
+async function pinImages(session: Session, chosen: Translation, observed: Observed, request: ImageRequest) {
+  const { client, timeoutMs } = session;
+  const { existing, machines } = observed;
+  const deployed = recordedImages(existing);
+  const known = new Map(deployed);
+  const asked = chosen.services.flatMap((one) => one.images.filter((wish) => asksRegistry(wish, request.pulls(one))));
+  // A service that is new to a tag gets the image that the others of that tag are about to get.
+  const follows = ({ service, reference }: ImageWish) =>
+    deployed.get(service)?.reference !== reference &&
+    (awaitsUp(reference, existing) || asked.some((one) => one.reference === reference));
+  const inspections = chosen.services.flatMap((one) =>
+    one.images.flatMap((wish) => {
+      const pulls = request.pulls(one) || follows(wish);
+      const kept = pulls || asked.includes(wish) ? undefined : keptImage(wish, observed);
+      if (kept) known.set(wish.service, kept);
+      return planInspections({ ...chosen, services: [{ ...one, images: [wish] }] }, known, machines.pods, pulls);
+    }),
+  );
+  const found = await inspectImages(client, inspections, known, timeoutMs, session);
+  await rememberPulls(
+    client,
+    existing,
+    new Map([...found].filter(([key]) => asked.some((one) => one.service === key))),
+  );
+  return found;
+}
+
 export async function resolveImages(
   session: Session,
   source: Source,
   observed: Observed,
   request: ImageRequest,
 ): Promise<Images> {
-  const { client, timeoutMs } = session;
+  const { client } = session;
   const draft = source.translate(observed);
   const wishes = request.choose(draft).flatMap(({ images }) => images);
   const deployed = deployedImages(draft, observed.existing);
@@ -65,14 +94,10 @@ export async function resolveImages(
   // Without a build, a service names the tag that the last one has pushed.
   const images = new Map(request.build === 'never' ? [] : [...deployed.images, ...(await source.build(builds))]);
   const services = request.choose(source.translate({ ...observed, images }));
-  const { pods, nodes } = observed.machines;
-  const inspections = services.flatMap((one) =>
-    planInspections({ ...draft, services: [one] }, deployed.knownImages, pods, request.pulls(one)),
-  );
   const knownImages =
-    nodes?.length === 0
+    observed.machines.nodes?.length === 0
       ? new Map(deployed.knownImages)
-      : await inspectImages(client, inspections, deployed.knownImages, timeoutMs, session);
+      : await pinImages(session, { ...draft, services }, observed, request);
   for (const { service } of request.build === 'never' ? draft.builds : []) {
     const image = knownImages.get(service);
     if (!image?.isPinned || image.reference.includes('@')) continue;

@@ -10,12 +10,13 @@ import { ClaimWatch } from './claim-watch.js';
 import { restoreClaim } from './data-moves.js';
 import { DeployError } from './environment.js';
 import { recordChoices } from './exposure.js';
+import { rememberRemoved } from './kept-images.js';
 import { recordHomes } from './machines.js';
 import type { Observed } from './observe.js';
 import { trimExtensions } from './one-off-policies.js';
 import { operationsOf, type Operation, type Plan, type Step } from './plan.js';
-import { exitText, ProgressJudge, restartsOf, statusOf, type Progress, type Stage } from './progress.js';
-import { isClaim, POLL_MS, type ProjectClient } from './project-client.js';
+import { exitText, isShaky, ProgressJudge, restartsOf, statusOf, type Progress, type Stage } from './progress.js';
+import { isClaim, isWorkload, POLL_MS, type ProjectClient } from './project-client.js';
 import type { Session } from './session.js';
 import { isChange, type UpdatePoint } from './update-point.js';
 
@@ -60,6 +61,10 @@ export class Rollout {
     const { before, steps, claims } = this.plan;
     const { clock, timeoutMs } = this.session;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const removed = before.flatMap((one) => (one.type === 'remove' ? one.objects : []));
+    // The next `up` after `down` starts the same images on the data that has stayed.
+    if (steps.length === 0 && removed.some(isWorkload))
+      await rememberRemoved(this.client, this.observed.existing, removed);
     await this.perform(before);
     if (steps.length === 0) return;
     for (;;) {

@@ -32,6 +32,7 @@ import { refuse } from './environment.js';
 import { check, execute } from './execute.js';
 import { refuseUnfinished } from './import-marks.js';
 import { isReceiver } from './inspection.js';
+import { PULLED } from './kept-images.js';
 import { isHeld, isSuspended, planStart } from './lifecycle-plan.js';
 import { withLock } from './lock.js';
 import { missingClaims, observe, observeSettled, type Observed } from './observe.js';
@@ -48,9 +49,6 @@ import { planUpdate } from './update-plan.js';
 import { finishUndo, update, type Undo } from './update.js';
 import { recordVersion } from './versions.js';
 import type { Session } from './session.js';
-
-/** On a workload: `pull` has found a newer image, which the next `up` deploys. */
-const PULLED = 'compose.skein.dev/pulled';
 
 export interface Importer {
   /** The checks that need not wait for builds and pulls. */

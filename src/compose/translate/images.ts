@@ -11,16 +11,26 @@ import type { Draft } from './draft.js';
 import { IMAGES_ANNOTATION, objectName, parseNote } from './names.js';
 import type { KnownImage } from './options.js';
 
+export function parseImageRecords(text: string | undefined): [service: string, image: KnownImage][] {
+  const note = parseNote(text);
+  return Object.entries(isRecord(note) ? note : {}).flatMap(([service, one]) => {
+    const report = parseImageReport(JSON.stringify(one));
+    if (!report || !isRecord(one) || typeof one['reference'] !== 'string') return [];
+    return [[service, { ...report, reference: one['reference'], isPinned: one['isPinned'] === true }]];
+  });
+}
+
 /** Returns the recorded images by service. */
-export function recordedImages(objects: readonly KubeObject[]): Map<string, KnownImage> {
-  const notes = objects.map(({ metadata }) => parseNote(metadata.annotations?.[IMAGES_ANNOTATION])).filter(isRecord);
-  return new Map(
-    notes.flatMap(Object.entries<unknown>).flatMap(([service, one]) => {
-      const report = parseImageReport(JSON.stringify(one));
-      if (!report || !isRecord(one) || typeof one['reference'] !== 'string') return [];
-      return [[service, { ...report, reference: one['reference'], isPinned: one['isPinned'] === true }]];
-    }),
-  );
+export const recordedImages = (objects: readonly KubeObject[]): Map<string, KnownImage> =>
+  new Map(objects.flatMap(({ metadata }) => parseImageRecords(metadata.annotations?.[IMAGES_ANNOTATION])));
+
+/** The digest in an image's id: a registry's, or the engine's own, by which skein's kubelets find an image too. */
+export const digestOf = (id: string): string | undefined => /^sha256:[0-9a-f]+$/.exec(id.split('@').at(-1) ?? '')?.[0];
+
+/** The name that stands for this image alone. */
+export function pinnedName({ reference, id }: KnownImage): string {
+  const digest = reference.includes('@') ? undefined : digestOf(id);
+  return digest ? `${reference}@${digest}` : reference;
 }
 
 /** The keys have one order, so that the same image gives the same record. */
@@ -75,8 +85,8 @@ export function addImage(draft: Draft, builds: readonly Build[]): ImageWish {
           : 'the image could not be read: its HEALTHCHECK is not run, and what is written to its VOLUMEs is lost unless they are listed in volumes',
       );
   }
-  const digest = isKnown && known.isPinned && !reference.includes('@') ? known.id.split('@')[1] : undefined;
-  container.image = digest ? `${reference}@${digest}` : reference;
-  container.imagePullPolicy = pull === 'never' ? 'Never' : pull === 'always' && !digest ? 'Always' : 'IfNotPresent';
+  container.image = isKnown && known.isPinned ? pinnedName(known) : reference;
+  const followsTag = pull === 'always' && !container.image.includes('@');
+  container.imagePullPolicy = pull === 'never' ? 'Never' : followsTag ? 'Always' : 'IfNotPresent';
   return { service: draft.key, reference, pull };
 }

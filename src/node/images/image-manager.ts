@@ -13,9 +13,10 @@ import { errorText, type Logger } from '../../base/log.js';
 import { RuntimeError, type Image, type Runtime } from '../runtime/runtime.js';
 import type { ManagedImages } from './managed-images.js';
 import type { PeerImages } from './peer-images.js';
+import { findImage, hasDigest } from './pinned-images.js';
 import { allows, fingerprintsOf, type Allowed, type Credentials } from './pull-records.js';
 import { PullSlots } from './pull-slots.js';
-import { normalizeReference, parseReference, withDefaultTag } from './reference.js';
+import { normalizeReference, parseReference, registryName, withDefaultTag } from './reference.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
 import { SELF_IMAGE } from '../../api/skein/self-image.js';
 import type { ClusterImages, LocatedImage } from './cluster-images.js';
@@ -46,6 +47,8 @@ export interface ImageRequest {
   readonly namespace?: string;
   /** Credentials for its registry, in the order to try them. */
   readonly auths?: readonly Credentials[];
+  /** Only peers are asked for the image. */
+  readonly avoidsRegistry?: boolean;
   /** Records an Event on the pod. */
   readonly event: (type: 'Normal' | 'Warning', reason: string, message: string) => void;
 }
@@ -72,6 +75,8 @@ export interface ImageManagerOptions {
 interface Brought {
   readonly image: Image;
   readonly allowed: Allowed;
+  /** A peer has sent it by a registry's digest, so it can be pulled again. */
+  readonly hasRegistry?: boolean;
 }
 
 interface Failure {
@@ -111,7 +116,7 @@ export class ImageManager {
     const reference = withDefaultTag(written);
     let present: Image | undefined;
     try {
-      present = await this.deps.runtime.imageStatus(reference);
+      present = (await findImage(this.deps.runtime, reference))?.image;
     } catch (error) {
       // Engines of different ages draw the line of what is a name differently.
       const [why] = /invalid reference format.*/.exec(errorText(error)) ?? [];
@@ -150,6 +155,23 @@ export class ImageManager {
       if (image) await managed?.pulls.forget(image.id);
     }
     return names;
+  }
+
+  /**
+   * The id by which other machines get this very image: the digest in the reference's registry, which a peer may know
+   * if this node got the image from one, or else the engine's id.
+   */
+  async portableId(image: Image, { reference, policy }: Pick<ImageRequest, 'reference' | 'policy'>): Promise<string> {
+    // A machine that may not fetch the image can have it from an archive, without a registry's digest.
+    if (policy === 'Never') return image.id;
+    const own = registryName(image.digests, reference);
+    const [tagged = ''] = reference.split('@');
+    for (const name of own === undefined ? new Set([reference, tagged]) : []) {
+      const source = await this.deps.peers?.find(normalizeReference(name));
+      const known = source?.id === image.id ? registryName(source.digests ?? [], reference) : undefined;
+      if (known !== undefined) return normalizeReference(known);
+    }
+    return own === undefined ? image.id : normalizeReference(own);
   }
 
   /** Lets the collector remove an image that this node can make again. */
@@ -253,7 +275,7 @@ export class ImageManager {
    * There is one transfer per image and credentials: one pod's private image must not be pulled with another's secret.
    */
   private shared(request: ImageRequest, reference: string): Promise<Image> {
-    const key = JSON.stringify([normalizeReference(reference), request.policy, request.auths]);
+    const key = JSON.stringify([normalizeReference(reference), request.policy, request.auths, request.avoidsRegistry]);
     const { namespace = '' } = request;
     const running = this.transfers.get(key);
     running?.namespaces.add(namespace);
@@ -268,14 +290,15 @@ export class ImageManager {
 
   private async fetch(request: ImageRequest, reference: string): Promise<Image> {
     const { runtime, managed } = this.deps;
-    const before = managed ? await runtime.imageStatus(reference) : undefined;
+    const before = managed ? (await findImage(runtime, reference))?.image : undefined;
     const isPrivate = managed !== undefined && (request.auths?.length ?? 0) > 0;
     const here = new Set(isPrivate ? (await runtime.listImages()).map(({ id }) => id) : []);
     const bring = async () => {
       const sent = request.policy === 'IfNotPresent' ? await this.fromPeer(request, reference) : undefined;
-      const { image, allowed } = sent ?? (await this.fromRegistry(request, reference));
+      if (!sent && request.avoidsRegistry) throw new RuntimeError('ERR_IMAGE_PULL', 'no peer has the image');
+      const { image, allowed } = sent ?? (await this.fromRegistryOrTag(request, reference));
       await managed?.pulls.add(image.id, reference, allowed, !here.has(image.id) && image.id !== before?.id);
-      return { image, sent: sent !== undefined };
+      return { image, sent: sent !== undefined && !sent.hasRegistry };
     };
     const { image, sent } = await (isPrivate && !before ? managed.pulls.guard(reference, bring) : bring());
     // What the machine's owner had put here stays theirs, and what a registry has once sent stays known as pulled.
@@ -283,6 +306,23 @@ export class ImageManager {
     if (known === undefined ? image.id !== before?.id : !sent)
       await managed?.add(image.id, sent ? 'archive' : 'registry');
     return image;
+  }
+
+  /**
+   * No registry knows an engine's id, so the tag is tried too, unless that would move it on this machine. Its image
+   * counts only if it is the pinned one.
+   */
+  private async fromRegistryOrTag(request: ImageRequest, reference: string): Promise<Brought> {
+    try {
+      return await this.fromRegistry(request, reference);
+    } catch (error) {
+      const [name = '', digest] = reference.split('@');
+      const hasTag = withDefaultTag(name) === name;
+      if (digest === undefined || !hasTag || (await this.deps.runtime.imageStatus(name))) throw error;
+      const image = await this.fetch({ ...request, policy: 'Always' }, name).catch(() => undefined);
+      if (!image || !hasDigest(image, digest)) throw error;
+      return { image, allowed: await this.allowed(image.id, name) };
+    }
   }
 
   /** Tries each matching credential until one works. */
@@ -314,8 +354,10 @@ export class ImageManager {
     try {
       const source = await peers.find(normalizeReference(reference));
       if (!source || !allows(source.allowed, auths)) return undefined;
+      const digest = reference.split('@')[1];
+      const hasRegistry = digest !== undefined && source.digests?.some((one) => one.endsWith(`@${digest}`)) === true;
       const brought = (image: Image | undefined) =>
-        !image || image.foreign ? undefined : { image, allowed: source.allowed };
+        !image || image.foreign ? undefined : { image, allowed: source.allowed, hasRegistry };
       let id = source.id;
       if (!(await runtime.imageStatus(id))) {
         const names = await runtime.loadImage(await peers.open(source));

@@ -3,6 +3,7 @@ import { Readable } from 'node:stream';
 import type { Caller } from '../../api/node-calls/method.js';
 import { NodeCallError, type NodeHandlers } from '../../client/node-calls/calls.js';
 import type { Runtime } from '../runtime/runtime.js';
+import { findImage } from './pinned-images.js';
 import type { Allowed } from './pull-records.js';
 import { parseReference } from './reference.js';
 
@@ -22,10 +23,11 @@ export function imageHandlers(
    */
   async function find(reference: string, { worker }: Caller) {
     if (!parseReference(reference).ok) throw new NodeCallError(400, 'ref is not an image reference');
-    const image = await runtime.imageStatus(reference);
+    const { image, name = reference } = (await findImage(runtime, reference)) ?? {};
     const allowed = image && (await allowedFor(image.id, reference));
     if (!image || (worker && allowed !== undefined)) throw new NodeCallError(404, 'no such image');
-    return { ...image, allowed };
+    // An archive with the tag would move that on the other node.
+    return { ...image, allowed, name: name === reference ? name : image.id };
   }
 
   /** The engine may take minutes for the first byte, so it is called only after the response has begun. */
@@ -35,16 +37,16 @@ export function imageHandlers(
 
   return {
     async 'images.status'({ ref, platform: wanted }, { caller }) {
-      const { id, sizeBytes, allowed, platform, cannotBeSaved } = await find(ref, caller);
+      const { id, sizeBytes, allowed, digests, platform, cannotBeSaved } = await find(ref, caller);
       if (cannotBeSaved) throw new NodeCallError(404, 'no such image');
       if (wanted && platform && platform !== wanted) throw new NodeCallError(404, `the image is for ${platform}`);
-      return { id, sizeBytes, allowed };
+      return { id, sizeBytes, allowed, digests };
     },
     async 'images.save'({ ref }, { caller }) {
-      await find(ref, caller);
+      const { name } = await find(ref, caller);
       if (streams >= MAX_STREAMS) throw new NodeCallError(503, 'too many images are being sent');
       streams++;
-      return { content: Readable.from(archiveOf(ref), { objectMode: false }).once('close', () => streams--) };
+      return { content: Readable.from(archiveOf(name), { objectMode: false }).once('close', () => streams--) };
     },
   };
 }

@@ -15,6 +15,8 @@ export interface PeerImage {
   readonly sizeBytes: number;
   /** Whose credentials let a pod use it. */
   readonly allowed?: Allowed;
+  /** Its names by digest, as far as the peers know them. */
+  readonly digests?: readonly string[];
   /** The peers that have it, in the order to ask them. */
   readonly peers: readonly string[];
 }
@@ -69,6 +71,7 @@ export class HttpPeerImages implements PeerImages {
       reference,
       id: first.id,
       sizeBytes: first.sizeBytes,
+      digests: same.flatMap((holder) => holder.digests ?? []),
       peers: same.map((holder) => holder.peer),
       ...allowed,
     };

@@ -70,12 +70,18 @@ export function normalizeReference(text: string): string {
  * updaters read it there; otherwise the engine's own id.
  */
 export function publicImageId(image: { readonly id: string; readonly digests: readonly string[] }, reference: string) {
+  const own = registryName(image.digests, reference) ?? image.digests[0];
+  return own === undefined ? image.id : normalizeReference(own);
+}
+
+/** The one of an image's `digests` that is of the reference's repository; the reference's own digest comes first. */
+export function registryName(digests: readonly string[], reference: string): string | undefined {
   const repository = (text: string) => {
     const parsed = parseReference(text);
     return parsed.ok ? `${parsed.reference.domain}/${parsed.reference.path}` : undefined;
   };
-  const own = image.digests.find((digest) => repository(digest) === repository(reference)) ?? image.digests[0];
-  return own === undefined ? image.id : normalizeReference(own);
+  const own = digests.filter((one) => repository(one) === repository(reference));
+  return own.find((one) => split(one).digest === split(reference).digest) ?? own[0];
 }
 
 /**

@@ -15,7 +15,6 @@ import type { Client } from '../../client/client.js';
 import type { EventType } from '../../client/event-recorder.js';
 import { mayRunForeign } from '../../platform/host/emulators.js';
 import type { ImageManager, PullPolicy } from '../images/image-manager.js';
-import { publicImageId } from '../images/reference.js';
 import { RuntimeError, type Image, type Runtime, type Sandbox } from '../runtime/runtime.js';
 import type { DownwardFacts } from '../volumes/mounts/downward.js';
 import type { ObjectSource } from '../volumes/mounts/object-source.js';
@@ -70,7 +69,7 @@ export interface NodeContext {
 
 export interface StarterDeps {
   readonly runtime: Runtime;
-  readonly images: Pick<ImageManager, 'ensure'>;
+  readonly images: Pick<ImageManager, 'ensure' | 'portableId'>;
   readonly clock: Clock;
   readonly log: Logger;
   readonly volumes: PodFiles;
@@ -193,8 +192,9 @@ export class ContainerStarter {
     if (!image || !imageVolumes || state.ending.signal.aborted) return;
     if (state.pod.metadata.annotations?.[INSPECT_IMAGE] === 'true') {
       const { foreign, platform } = image;
+      const asked = { reference: spec.image ?? '', policy: spec.imagePullPolicy ?? 'IfNotPresent' };
       const report = imageReportText({
-        id: publicImageId(image, spec.image ?? ''),
+        id: await this.deps.slots.waitFor(this.deps.images.portableId(image, asked)),
         settings: image.settings,
         keepsVolumes: this.deps.runtime.ownVolumes && true,
         wrongPlatform: foreign && platform && !(await mayRunForeign(platform)) ? platform : undefined,

@@ -23,7 +23,7 @@ import type { KeepData } from './leaving-data.js';
 export interface KubeletDeps {
   readonly client: Client;
   readonly runtime: Runtime;
-  readonly images: Pick<ImageManager, 'ensure'>;
+  readonly images: Pick<ImageManager, 'ensure' | 'portableId'>;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;

@@ -313,7 +313,8 @@ describe('the cri runtime', function () {
     assert.equal(await runtime.imageStatus(internal), undefined);
     await assert.rejects(runtime.pullImage(internal), { code: 'ERR_IMAGE_PULL' });
     await assert.rejects(runtime.pullImage(`${address}/skein-pause:2`), { code: 'ERR_IMAGE_PULL' });
-    assert.equal((await runtime.pullImage(`${address}/skein-pause:1`)).cannotBeSaved, true);
+    const { cannotBeSaved, settings } = await runtime.pullImage(`${address}/skein-pause:1`);
+    assert.deepEqual([cannotBeSaved, settings?.Volumes], [true, []]);
     await assert.rejects(runtime.saveImage(`${address}/skein-pause:1`), /skein image push/);
   });
 

@@ -31,6 +31,8 @@ interface Stage {
   meanwhile: (() => Promise<unknown>) | undefined;
   /** The node of new pods, and one whose kubelet reports nothing. */
   nodes: { used?: string; lost?: string };
+  /** A kubelet's report on an image, or the reason of its failure. */
+  read: ((image: string, pullPolicy: string) => object | string) | undefined;
 }
 
 /** Each test gets a namespace of its own. */
@@ -57,6 +59,7 @@ export function useStage() {
       writesLeft: Infinity,
       meanwhile: undefined,
       nodes: {},
+      read: undefined,
     });
     await stage.cluster.client.create(kinds.NAMESPACES, { metadata: { name: stage.namespace } });
   }
@@ -147,11 +150,16 @@ export function useStage() {
     for (const kind of WORKLOADS) for (const workload of await list(kind)) await reconcile(kind, workload);
     for (const pod of (await list(PODS)).filter(({ metadata }) => metadata.annotations[INSPECT_IMAGE])) {
       if (stage.nodes.lost && pod.spec.nodeName === stage.nodes.lost) continue;
-      const id = pod.spec.containers[0].image;
-      const message = JSON.stringify({ id, settings: { Volumes: id === 'store:1' ? ['/srv/rows'] : [] } });
+      const { image: id, imagePullPolicy } = pod.spec.containers[0];
+      const report = stage.read?.(id, imagePullPolicy) ?? {
+        id,
+        settings: { Volumes: id === 'store:1' ? ['/srv/rows'] : [] },
+      };
+      const waiting =
+        typeof report === 'string' ? { reason: report } : { reason: IMAGE_INSPECTED, message: JSON.stringify(report) };
       await stage.cluster.client.updateStatus(PODS, {
         ...pod,
-        status: { containerStatuses: statusFor(pod, { waiting: { reason: IMAGE_INSPECTED, message } }, false) },
+        status: { containerStatuses: statusFor(pod, { waiting }, false) },
       });
     }
   }

@@ -490,7 +490,7 @@ describe("a Compose project's images", () => {
       [policies(compose('pull_policy: always')), policies(compose(), knownImages, true)],
       [['Always undefined'], ['Always undefined']],
     );
-    assert.deepEqual(policies(compose('pull_policy: never'), knownImages, true), []);
+    assert.deepEqual(policies(compose('pull_policy: never'), knownImages, true), ['Never undefined']);
   });
 
   it('are read again without an announcement if their runtime gave no settings', () => {
@@ -511,7 +511,7 @@ describe("a Compose project's images", () => {
     };
     assert.deepEqual(
       [after(knownImages.get('web')!.id), after('docker.io/library/web@sha256:2')],
-      ['web', 'web@sha256:2'],
+      ['web@sha256:1', 'web@sha256:2'],
     );
   });
 
@@ -519,11 +519,11 @@ describe("a Compose project's images", () => {
     const before = knownImages.get('web');
     const [changed] = plan('services: {web: {image: "web:2"}}');
     const [moved] = plan(compose(), knownImages, true);
-    assert.deepEqual(knownAfter(changed!, { id: 'other' }, before), before);
+    assert.equal(knownAfter(changed!, { id: 'other' }, before).settings, undefined);
     assert.equal(knownAfter(moved!, { id: 'other' }, before).settings, undefined);
   });
 
-  it('end the update if they cannot be pulled, but not if a kubelet does not report them', () => {
+  it('are told apart when they cannot be pulled, are on their way, or a kubelet does not report them', () => {
     const outcome = (state: object) =>
       outcomeOf({ metadata: {}, spec: { nodeName: 'a' }, status: { containerStatuses: [{ state }] } } as Json).type;
     assert.deepEqual(

@@ -163,7 +163,7 @@ const MESSAGES = {
   ContainerStats: { cpu: [2, 'Cpu'], memory: [3, 'Memory'], writableLayer: [4, 'FileSystem'] },
   Stats: { items: [1, 'ContainerStats*'] },
 
-  ImageRequest: { image: [1, 'ImageSpec'] },
+  ImageRequest: { image: [1, 'ImageSpec'], verbose: [2, 'bool'] },
   Image: {
     id: [1, 'string'],
     tags: [2, 'string*'],
@@ -172,7 +172,7 @@ const MESSAGES = {
     uid: [5, 'Int'],
     username: [6, 'string'],
   },
-  ImageStatus: { image: [1, 'Image'] },
+  ImageStatus: { image: [1, 'Image'], info: [2, 'map'] },
   Images: { items: [1, 'Image*'] },
   Auth: { username: [1, 'string'], password: [2, 'string'] },
   PullImage: { image: [1, 'ImageSpec'], auth: [2, 'Auth'] },
@@ -295,7 +295,11 @@ export const CRI = {
   attach: runtime<{ url: string }>('Attach', 'Attach', 'Url'),
   listStats: runtime<List<ContainerStats>>('ListContainerStats', 'ListStats', 'Stats'),
   listImages: images<List<CriImage>>('ListImages', 'Empty', 'Images'),
-  imageStatus: images<{ image: CriImage | null }>('ImageStatus', 'ImageRequest', 'ImageStatus'),
+  imageStatus: images<{ image: CriImage | null; info: Readonly<Record<string, string>> }>(
+    'ImageStatus',
+    'ImageRequest',
+    'ImageStatus',
+  ),
   pullImage: images('PullImage', 'PullImage'),
   removeImage: images('RemoveImage', 'ImageRequest'),
   imageFileSystems: images<List<FileSystem>>('ImageFsInfo', 'Empty', 'FileSystems'),

@@ -4,6 +4,7 @@
  * short-name rules do not apply.
  */
 import type { Readable } from 'node:stream';
+import { imageSettingsOf, type ImageSettings } from '../../../api/skein/image-settings.js';
 import { errorText } from '../../../base/log.js';
 import { isDigest, ownPlatform } from '../containerd/manifests.js';
 import { fullName, parseReference, shortName } from '../containerd/references.js';
@@ -31,7 +32,19 @@ function isForeign({ platform }: StoredImage): boolean {
   return platform !== `${os}/${architecture}`;
 }
 
-function imageOf(id: string, pulled: CriImage | undefined, { images, names }: ImageIndex): Image {
+type Pulled = CriImage & { readonly settings?: ImageSettings | undefined };
+
+/** containerd and CRI-O put the image's configuration into the verbose status, without Docker's health check. */
+function settingsIn(info: string | undefined): ImageSettings | undefined {
+  try {
+    const { imageSpec } = JSON.parse(info ?? '') as { imageSpec?: { config?: unknown } | null };
+    return imageSpec ? imageSettingsOf(imageSpec.config) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function imageOf(id: string, pulled: Pulled | undefined, { images, names }: ImageIndex): Image {
   const stored = images.get(id);
   const all = [
     ...[...(pulled?.tags ?? []), ...(pulled?.digests ?? [])].filter(
@@ -46,7 +59,7 @@ function imageOf(id: string, pulled: CriImage | undefined, { images, names }: Im
   };
   if (!stored) {
     const user = pulled?.uid ? String(pulled.uid.value) : (pulled?.username ?? '');
-    return { ...common, sizeBytes: pulled?.size ?? 0, user, cannotBeSaved: true };
+    return { ...common, sizeBytes: pulled?.size ?? 0, user, settings: pulled?.settings, cannotBeSaved: true };
   }
   const sizeBytes = stored.manifest.layers.reduce((sum, { size }) => sum + size, 0);
   const { user, platform, settings } = stored;
@@ -154,8 +167,9 @@ export class CriImages {
     return image;
   }
 
-  private async inRuntime(image: object): Promise<CriImage | undefined> {
-    return (await this.client.call(CRI.imageStatus, { image }).catch(unlessGone))?.image ?? undefined;
+  private async inRuntime(image: object): Promise<Pulled | undefined> {
+    const status = await this.client.call(CRI.imageStatus, { image, verbose: true }).catch(unlessGone);
+    return status?.image ? { ...status.image, settings: settingsIn(status.info['info']) } : undefined;
   }
 
   private async pullInto(image: string, auth: object | undefined): Promise<void> {

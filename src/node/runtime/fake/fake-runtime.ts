@@ -8,6 +8,7 @@
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import { Readable, type Duplex } from 'node:stream';
+import { NO_SETTINGS } from '../../../api/skein/image-settings.js';
 import { abortReason, type Clock } from '../../../base/clock.js';
 import type { Random } from '../../../base/random.js';
 import { RuntimeError } from '../runtime.js';
@@ -110,7 +111,7 @@ export class FakeRuntime implements Runtime {
 
   addImage(reference: string): Image {
     const id = `sha256:${Buffer.from(reference).toString('hex').padEnd(64, '0').slice(0, 64)}`;
-    const image = { id, tags: [reference], digests: [], sizeBytes: 1_000_000, user: '' };
+    const image = { id, tags: [reference], digests: [], sizeBytes: 1_000_000, user: '', settings: NO_SETTINGS };
     this.images.set(reference, image);
     return image;
   }

@@ -18,6 +18,7 @@ import { watch, type FSWatcher } from 'node:fs';
 import { mkdir, stat } from 'node:fs/promises';
 import type { Duplex, Readable } from 'node:stream';
 import { basename } from 'node:path';
+import { NO_SETTINGS } from '../../../api/skein/image-settings.js';
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/log.js';
 import type { Random } from '../../../base/random.js';
@@ -317,7 +318,7 @@ export class ProcessRuntime implements Runtime {
 
   imageStatus(reference: string): Promise<Image | undefined> {
     const id = `sha256:${createHash('sha256').update(reference).digest('hex')}`;
-    return Promise.resolve({ id, tags: [reference], digests: [], sizeBytes: 0, user: '' });
+    return Promise.resolve({ id, tags: [reference], digests: [], sizeBytes: 0, user: '', settings: NO_SETTINGS });
   }
 
   listImages(): Promise<readonly Image[]> {

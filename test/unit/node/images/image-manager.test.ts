@@ -59,6 +59,21 @@ describe('image manager', () => {
     assert.equal((await other).ok, true);
   });
 
+  it("finds a pinned image by the engine's id, and never takes another of its tag", async () => {
+    const { manager, request, runtime } = setup({ images: ['web:1'], registry: ['new:1'] });
+    const idOf = async (reference: string) => {
+      const result = await manager.ensure(request(reference));
+      return result.ok ? result.image.id : result.reason;
+    };
+    const { id } = runtime.addImage('earlier:1');
+    assert.equal(await idOf(`web:1@${id}`), id);
+    const other = `sha256:${'a'.repeat(64)}`;
+    assert.deepEqual([await idOf(`web:1@${other}`), await idOf(`new:1@${other}`)], ['ErrImagePull', 'ErrImagePull']);
+    const pulled = await idOf('new:1');
+    await runtime.removeImage(pulled);
+    assert.equal(await idOf(`new:1@${pulled}`), pulled);
+  });
+
   it('never pulls with policy Never', async () => {
     const { manager, request } = setup();
     const result = await manager.ensure(request('web:1', 'Never'));
