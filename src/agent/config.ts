@@ -464,7 +464,9 @@ export const agentConfigSchema = z.strictObject({
   tolerationSeconds: integer
     .min(0)
     .default(5)
-    .describe('Default time that a pod tolerates a node that is not ready or unreachable, in seconds'),
+    .describe(
+      'Default time that a pod tolerates a node that is not ready or unreachable, in seconds; at least 300 for Jobs',
+    ),
   silentSeconds: integer
     .min(0)
     .default(120)

@@ -20,6 +20,8 @@ export interface Progress {
   readonly text: string;
   /** The pod that holds it up. */
   readonly pod?: Stored<Pod> | undefined;
+  /** Its containers have exited with 0, so it will not be healthy any more. */
+  readonly hasExited?: boolean;
 }
 
 export interface Expectation extends Pick<ServicePlan, 'mayFinish' | 'mustFinish' | 'unhealthySeconds'> {
@@ -28,12 +30,17 @@ export interface Expectation extends Pick<ServicePlan, 'mayFinish' | 'mustFinish
   readonly isRestart?: boolean;
   /** Restart counts of the pods that were there before, by uid. */
   readonly earlier: ReadonlyMap<string, number>;
+  /** Those of them that {@link isShaky}. Absent if the caller looks only once, and so cannot see a pod stay up. */
+  readonly shaky?: ReadonlySet<string>;
 }
 
 /** A pull or a mount may fail once and then work. */
 export const STUCK_MS = 20_000;
 /** A Job that nothing waits for is left to run after this. */
 const BACKGROUND_MS = 10_000;
+/** A container counts as up when it has run this long, and longer than its last run if that has failed. */
+const STEADY_MS = 2_000;
+const MAX_STEADY_MS = 10_000;
 export const STUCK = /^(ErrImage|ImagePull|InvalidImageName|CreateContainer|RunContainerError)/;
 
 export const statusesOf = ({ status }: Pod) => [
@@ -58,6 +65,13 @@ export function rejectionText({ spec, status }: Pod): string {
   const names = spec?.securityContext?.sysctls?.map(({ name }) => name).join(',');
   return `${text}; start the agent of ${spec?.nodeName} with --allowed-unsafe-sysctls ${names}, and those of all machines that its placement allows`;
 }
+
+/** Whether the pod may be in a crash loop, even if it is ready at this moment. */
+export const isShaky = (pod: Pod, nowMs: number): boolean =>
+  !isReady(pod) ||
+  statusesOf(pod).some(
+    ({ state }) => nowMs - Date.parse(state?.running?.startedAt ?? '') < MAX_STEADY_MS && restartsOf(pod) > 0,
+  );
 
 export function exitText(pod: Pod | undefined): string {
   const exit = pod && exitOf(pod);
@@ -109,12 +123,12 @@ export class ProgressJudge {
     if (hasFailed(job)) return { stage: 'failed', text: exitText(failed), pod: failed };
     const { succeeded = 0 } = (job.status ?? {}) as { succeeded?: number };
     if (succeeded >= ((job.spec as { completions?: number }).completions ?? 1))
-      return { stage: 'done', text: 'completed' };
+      return { stage: 'done', text: 'completed', hasExited: true };
     const pod = pods.find(({ status }) => status?.phase !== 'Failed');
     if (!pod || !hasStarted(pod)) return { stage: 'waiting', text: pod ? waitingText(pod) : 'starting', pod };
     const isLeftToRun = !this.expected.mustFinish && this.lasted(pod, 'running', nowMs) >= BACKGROUND_MS;
     if (isLeftToRun) return { stage: 'done', text: 'still running' };
-    return { stage: isReady(pod) ? 'healthy' : 'started', text: 'running', pod };
+    return { stage: isReady(pod) && this.isHealthy(pod, nowMs) ? 'healthy' : 'started', text: 'running', pod };
   }
 
   private ofReplicas(
@@ -128,7 +142,7 @@ export class ProgressJudge {
     const isOneShot = (pod: Stored<Pod>) =>
       this.isNew(pod) && exitOf(pod)?.exitCode === 0 && !pod.spec?.containers[0]?.startupProbe;
     if (this.expected.mayFinish && pods.length > 0 && pods.every(isOneShot))
-      return { stage: 'finished', text: 'completed' };
+      return { stage: 'finished', text: 'completed', hasExited: true };
     const [wanted = 0, total = 0, updated = 0, available = 0] =
       kind === 'DaemonSet'
         ? ['desiredNumberScheduled', 'currentNumberScheduled', 'updatedNumberScheduled', 'numberAvailable'].map(
@@ -142,9 +156,11 @@ export class ProgressJudge {
           ];
     const ready = pods.filter(isReady).length;
     const text = `${ready}/${wanted} ready`;
+    const steady = pods.filter((one) => isReady(one) && this.isSteady(one, nowMs)).length;
     if (ready >= wanted) {
-      const isDone = total === wanted && updated >= wanted && available >= wanted;
-      return { stage: isDone ? 'done' : 'healthy', text };
+      const isDone = total === wanted && updated >= wanted && available >= wanted && steady >= wanted;
+      const isHealthy = pods.filter((one) => isReady(one) && this.isHealthy(one, nowMs)).length >= wanted;
+      return { stage: isDone ? 'done' : isHealthy ? 'healthy' : 'started', text };
     }
     const pod = pods.find((one) => !isReady(one));
     return {
@@ -171,6 +187,23 @@ export class ProgressJudge {
     const { unhealthySeconds = Infinity } = this.expected;
     const isLate = statusOf(pod)?.state?.running && this.lasted(pod, 'unready', nowMs) > unhealthySeconds * 1000;
     return isLate ? `its health check did not pass within ${unhealthySeconds}s` : waitingText(pod);
+  }
+
+  /** A container without a health check is ready from its start, also if it exits a moment later. */
+  private isSteady(pod: Stored<Pod>, nowMs: number): boolean {
+    const [{ earlier, shaky }, { uid }] = [this.expected, pod.metadata];
+    if (!shaky || (earlier.get(uid) === restartsOf(pod) && !shaky.has(uid))) return true;
+    const lastRunsMs = statusesOf(pod).map(({ lastState }) => {
+      const { startedAt = '', finishedAt = '' } = lastState?.terminated ?? {};
+      // A container that could not be started has no real start time.
+      return Date.parse(startedAt) > 0 ? Date.parse(finishedAt) - Date.parse(startedAt) || 0 : 0;
+    });
+    return this.lasted(pod, 'ready', nowMs) >= Math.min(STEADY_MS + Math.max(0, ...lastRunsMs), MAX_STEADY_MS);
+  }
+
+  private isHealthy(pod: Stored<Pod>, nowMs: number): boolean {
+    const isChecked = pod.spec?.containers.every(({ readinessProbe }) => readinessProbe) === true;
+    return isChecked || this.isSteady(pod, nowMs);
   }
 
   private isNew({ metadata }: Stored<Pod>): boolean {

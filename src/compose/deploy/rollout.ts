@@ -92,6 +92,11 @@ export class Rollout {
       .map(({ service }) => service);
   }
 
+  private needsHealthy({ name, dependencies }: Step, other: string): boolean {
+    const waits = dependencies.some(({ service, condition }) => service === other && condition === 'service_healthy');
+    return waits && !this.judges.has(name);
+  }
+
   async perform(operations: readonly Operation[]): Promise<void> {
     for (const operation of operations) await this.carryOut(operation);
   }
@@ -142,18 +147,18 @@ export class Rollout {
     }
   }
 
-  private async restartCounts(): Promise<Map<string, number>> {
-    return new Map((await this.client.pods()).map((pod) => [pod.metadata.uid, restartsOf(pod)]));
-  }
-
   private async start(step: Step): Promise<void> {
     const maxRestarts = step.start === 'new' ? MAX_RESTARTS.new : MAX_RESTARTS.updated;
-    const earlier = await this.restartCounts();
+    const pods = await this.client.pods();
+    const earlier = new Map(pods.map((pod) => [pod.metadata.uid, restartsOf(pod)]));
+    const shaky = new Set(
+      pods.filter((pod) => isShaky(pod, this.session.clock.nowMs())).map((pod) => pod.metadata.uid),
+    );
     if (isChange(step)) await this.takePoint();
     await this.perform(step.operations);
     this.judges.set(
       step.name,
-      new ProgressJudge({ ...step, maxRestarts, earlier, isRestart: step.start === 'restarted' }),
+      new ProgressJudge({ ...step, maxRestarts, earlier, shaky, isRestart: step.start === 'restarted' }),
     );
   }
 
@@ -176,6 +181,11 @@ export class Rollout {
     if (this.finished.has(name)) return;
     const progress = judge.judge(live, pods, this.session.clock.monotonicMs());
     if (progress.stage === 'failed') throw await this.failure(name, live, progress);
+    const dependent = progress.hasExited && this.plan.steps.find((one) => this.needsHealthy(one, name));
+    if (dependent) {
+      const text = `it exited with 0, but ${dependent.name} needs it to be healthy; to wait for its end, use the condition service_completed_successfully`;
+      throw await this.failure(name, live, { stage: 'failed', text });
+    }
     if (progress.stage === 'finished') this.finished.add(name);
     // `start` and `restart` have the deployed workload, whose settings they keep.
     if (progress.stage === 'finished' && !this.observed.existing.some((one) => one === workload)) {

@@ -36,7 +36,7 @@ import { MAX_PROJECT_BYTES } from './project-files.js';
 import { separated } from './restored-copy.js';
 import { runOf } from './run.js';
 import { checkGuest, joinGuests, podDependencies } from './shared-pod.js';
-import { workloadOf } from './workload.js';
+import { isRestartedAnyway, workloadOf } from './workload.js';
 import { addSleep, adviseHealthCheck } from './sleep.js';
 
 const MAX_SERVICES = 200;
@@ -214,7 +214,7 @@ function planOf(members: readonly Drafted[], draft: Draft, dependencies: Depende
     urls: members.flatMap(({ urls }) => urls),
     images: members.map(({ image }) => image),
     unnamedPaths: members.flatMap((one) => one.draft.unnamedPaths),
-    hasRestartPolicy: draft.run.isJob || draft.run.when !== undefined,
+    hasRestartPolicy: !isRestartedAnyway(draft),
   };
   return { plan, overlaps };
 }

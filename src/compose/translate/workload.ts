@@ -2,6 +2,7 @@
 import { MAX_RESTARTS, RESTART } from '../../api/skein/docker-annotations.js';
 import { qualifiedName } from '../../api/names.js';
 import type { KubeObject } from '../../api/object.js';
+import { patientTolerations } from '../../api/placement/lost-nodes.js';
 import type { Deployment } from '../../api/types/apps-v1.js';
 import type { PodSpec } from '../../api/types/core-v1.js';
 import type { Draft } from './draft.js';
@@ -52,6 +53,16 @@ const isSingleton = (draft: Draft) =>
   draft.run.replicas <= 1 &&
   [draft, ...draft.guests].every(({ run, container }) => !run.isServer && !container.startupProbe);
 
+/**
+ * A server without a restart policy is better off restarted, whereas a script would repeat its effects. The ports of
+ * an image say nothing about another command, such as a migration.
+ */
+export function isRestartedAnyway({ run, image, container, guests }: Draft): boolean {
+  const isOwnProgram = !container.command && !container.args;
+  const isServer = run.isServer || (isOwnProgram && Boolean(image?.settings?.ExposedPorts.length));
+  return run.when === undefined && !run.isJob && (isServer || guests.length > 0);
+}
+
 function withoutPreference({ affinity, ...pod }: PodSpec): PodSpec {
   const required = affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution;
   if (!required) return pod;
@@ -81,12 +92,14 @@ export function workloadOf(draft: Draft): Workload {
   const members = [draft, ...draft.guests];
   const written = members.flatMap((one) => [one.service.get('labels'), one.service.get('annotations')]);
   const mayFinish = members.length === 1 && (when === undefined || when === 'no' || when === 'on-failure');
-  // A server without a policy is better off restarted: it also exits with 0 when its runtime is restarted.
-  const isServer = draft.run.isServer || Boolean(draft.image?.settings?.ExposedPorts.length);
-  if (mayFinish && !isJob && (when !== undefined || !isServer)) draft.podAnnotations[RESTART] = 'on-failure';
-  const maxRestarts = when === 'no' ? 0 : attempts;
-  const isLimited = mayFinish && when !== undefined && maxRestarts !== undefined;
+  const policy = when ?? (isRestartedAnyway(draft) ? undefined : 'no');
+  if (mayFinish && !isJob && policy !== undefined) draft.podAnnotations[RESTART] = 'on-failure';
+  const maxRestarts = policy === 'no' ? 0 : attempts;
+  const isLimited = mayFinish && policy !== undefined && maxRestarts !== undefined;
   if (isLimited && !isJob) draft.podAnnotations[MAX_RESTARTS] = String(maxRestarts);
+  const stopsFirst = !isJob && mustStopFirst(draft);
+  // Nothing fences such a pod, so it goes on working on a machine that is only cut off.
+  if (!isJob && mode !== 'global' && !stopsFirst && isSingleton(draft)) draft.pod.tolerations = patientTolerations();
   const template = templateOf(draft, { ...annotationsOf(...written), ...draft.podAnnotations });
   const records = members.flatMap(({ key, image }) => (image ? [[key, imageRecord(image)] as const] : []));
   const images = { [IMAGES_ANNOTATION]: JSON.stringify(Object.fromEntries(records)) };
@@ -129,7 +142,6 @@ export function workloadOf(draft: Draft): Workload {
     revisionHistoryLimit: 0,
     template,
   };
-  const stopsFirst = mustStopFirst(draft);
   const rollingUpdate =
     stopsFirst || isSingleton(draft)
       ? { maxSurge: 0, maxUnavailable: atOnce }

@@ -63,11 +63,6 @@ export const DIFFERENCES: readonly Difference[] = [
     warning: /secrets and configs are read-only, with the mode 0444 by default/,
   },
   {
-    title: 'a failure without `restart`',
-    facts: /^process crash plain (restarts: 0 -> 1|state: exited with 3 -> running)$/,
-    warning: /restarted after a failure, although Docker would need restart for that: plain\n/,
-  },
-  {
     title: 'a Job that has not changed',
     facts: /^process (change|crash|again) \w+ file\.\/data\/log\/setup: (.*) ran -> \2$/,
     warning: /Warning: setup has not changed, so it is not run again/,

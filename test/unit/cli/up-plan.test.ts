@@ -513,7 +513,9 @@ describe('the plan of a Compose command', function () {
           stage.history = [];
           const text = await must('up', place);
           // 400d1ee9 did not keep the services of shared volumes on one machine.
-          assert.deepEqual(stage.history, release === '400d1ee9' && place === 'first' ? ['-app', '+app'] : [], text);
+          const moved = release === '400d1ee9' ? ['-app', '+app'] : [];
+          // The single worker gets the tolerations of work that must not run twice.
+          assert.deepEqual(stage.history, place === 'first' ? ['-worker', '+worker', ...moved] : [], text);
         }
         assert.deepEqual(await storage(), mounts);
         for (const { metadata } of claims)

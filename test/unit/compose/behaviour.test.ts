@@ -228,3 +228,33 @@ describe("Docker's behaviour in a translated project", () => {
     });
   });
 });
+
+describe('a Compose service that must not repeat its effects', () => {
+  const knownImages = imagesWith({ app: { ExposedPorts: { '80/tcp': {} } } });
+  const templateOf = (more: string) =>
+    translated(`services: {app: {image: app, ${more}}}`, {}, { knownImages }).workload('app').spec.template;
+
+  it('stays stopped after a failure without restart, unless it is a server', () => {
+    const limits = ['command: migrate', '', 'command: serve, expose: [80]', 'command: work, restart: always'].map(
+      (more) => templateOf(more).metadata.annotations['skein.dev/max-restarts'],
+    );
+    assert.deepEqual(limits, ['0', undefined, undefined, undefined]);
+  });
+
+  it('is not replaced for 300 s if it is a single worker on a machine that is cut off', () => {
+    const secondsOf = (service: string) =>
+      translated(`services: {app: ${service}}`)
+        .pod('app')
+        .tolerations?.map((one: Json) => one.tolerationSeconds);
+    assert.deepEqual(['{image: a}', '{image: a, scale: 2}', '{image: a, expose: [80]}'].map(secondsOf), [
+      [300, 300],
+      undefined,
+      undefined,
+    ]);
+  });
+
+  it("loses the image's variable that it names without a value", () => {
+    const { annotations } = templateOf('environment: [COLOUR, SIZE=1]').metadata;
+    assert.equal(annotations['skein.dev/unset-variables'], 'COLOUR');
+  });
+});

@@ -172,6 +172,17 @@ describe('DefaultTolerationSeconds', () => {
     );
   });
 
+  it("gives a Job's pod the 300 s of Kubernetes, or the setting if that is longer", () => {
+    const plugin = defaultTolerationSeconds({ notReadySeconds: 5, unreachableSeconds: 600 });
+    const ownerReferences = [{ apiVersion: 'batch/v1', kind: 'Job', name: 'j', uid: 'j', controller: true }];
+    const object = { ...pod(), metadata: { name: 'p', ownerReferences } };
+    assert.equal(outcome(plugin, attributes('pods', object)), 'allowed');
+    assert.deepEqual(
+      object.spec.tolerations?.map((one) => one.tolerationSeconds),
+      [300, 600],
+    );
+  });
+
   it('adds to a pod that is applied anew what it got at first', () => {
     const spare = { key: 'spare', operator: 'Exists', effect: 'NoSchedule' } as const;
     const first = pod({ tolerations: [spare] });
