@@ -112,7 +112,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
       security: { appArmor: hasAppArmor(), allowedUnsafeSysctls: words(config.allowedUnsafeSysctls) },
     },
   );
-  eviction.manage(kubelet);
+  eviction.manage(kubelet, { images, nodes });
   parts.networking.dns.identifyBy(kubelet);
   return { images, kubelet, registration, eviction, devices };
 }

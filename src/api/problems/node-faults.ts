@@ -75,6 +75,11 @@ export const NODE_FAULTS = {
   ],
   PressureUnchecked: ['warning', 'cannot evict pods when memory or disk space runs low', CHECK],
   ImageCollectionFailing: ['warning', 'cannot delete unused images', 'Check its container runtime.'],
+  ImagesNotHeld: [
+    'warning',
+    'lacks an image that it should hold for a failover',
+    "Check the image's registry, the pod's pull secret and the free disk space there, or use `skein image push`.",
+  ],
   RebootWindowIgnored: ['warning', 'ignores its reboot window', 'Remove the cause, or the setting `rebootWindow`.'],
   FlashWear: [
     'warning',

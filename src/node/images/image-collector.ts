@@ -20,6 +20,8 @@ export interface ImageCollectorDeps {
   readonly room: () => Promise<{ readonly available: number; readonly capacity: number } | undefined>;
   /** True when another node has this image and keeps it. */
   readonly keptElsewhere: (image: Image) => Promise<boolean>;
+  /** The ids of the images that this node holds for the pods of others. */
+  readonly held?: () => ReadonlySet<string>;
   /** A Warning on the node. */
   readonly nodeEvent: (reason: string, message: string) => void;
 }
@@ -86,8 +88,8 @@ export class ImageCollector implements Service {
   }
 
   /** Removes all that may go, however much room there is. Returns the bytes that the images had. */
-  async collectAll(): Promise<number> {
-    return this.remove(await this.unused(), Infinity);
+  async collectAll({ alsoHeld = false } = {}): Promise<number> {
+    return this.remove(await this.unused(alsoHeld), Infinity);
   }
 
   private async quietly(): Promise<void> {
@@ -110,7 +112,7 @@ export class ImageCollector implements Service {
   }
 
   /** Returns the unused images, least recently used first. */
-  private async unused(): Promise<Image[]> {
+  private async unused(alsoHeld = false): Promise<Image[]> {
     const { runtime, clock } = this.deps;
     const now = clock.monotonicMs();
     const [images, { containers }] = await Promise.all([runtime.listImages(), runtime.list()]);
@@ -131,7 +133,9 @@ export class ImageCollector implements Service {
       else idle.push({ image, seen });
     }
     const minAgeMs = this.options.minAgeMs ?? 120_000;
+    const held = alsoHeld ? undefined : this.deps.held?.();
     return idle
+      .filter(({ image }) => !held?.has(image.id))
       .filter(({ seen }) => now - seen.firstMs >= minAgeMs && now - seen.usedMs >= minAgeMs)
       .toSorted((a, b) => a.seen.usedMs - b.seen.usedMs || a.seen.firstMs - b.seen.firstMs)
       .map(({ image }) => image);

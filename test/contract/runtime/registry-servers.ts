@@ -12,7 +12,7 @@ import { configOf, digestOf } from './fixtures.js';
 
 export const LOGIN = { username: 'me', password: 'secret' };
 /** bcrypt of the password. */
-const HTPASSWD = 'me:$2b$04$9Z59JNIfCd7y3Wc.vEW/i.sKL1IA3zavtAvgDBEJv5vqvymvzPJVa\n';
+export const HTPASSWD = 'me:$2b$04$9Z59JNIfCd7y3Wc.vEW/i.sKL1IA3zavtAvgDBEJv5vqvymvzPJVa\n';
 
 /** Names below `.test` are this machine, and no other name exists: a pull cannot reach a real registry. */
 export const lookup: LookupFunction = (hostname, { all }, done) => {

@@ -37,6 +37,22 @@ export const machines: Suite = {
       fix: switchOn(2),
     },
     {
+      when: 'a pod may not pull its image, and no machine can send it to a second one',
+      provoke: inTurn(
+        ({ cluster }) => cluster.agent(2).stop(),
+        async ({ cluster }) => {
+          const id = (await cluster.lab.docker(1, 'create', 'busybox:skein', 'true')).trim();
+          await cluster.lab.docker(1, 'commit', id, 'solo:1');
+        },
+        `kubectl run solo --image solo:1 --image-pull-policy Never --overrides '{"spec":{"nodeName":"h1"}}' -- sleep 9999
+        kubectl wait pod/solo --for condition=Ready`,
+        ({ cluster }) => cluster.lab.docker(1, 'rmi', '--force', 'solo:1'),
+        restart(2),
+      ),
+      expect: { NodeImagesNotHeld: [/solo:1 of default: .*no peer has the image/, /Check the image's registry/] },
+      fix: 'kubectl delete pod solo --now',
+    },
+    {
       when: 'the witness is off',
       provoke: inTurn(join(3, '--witness'), hasPeers(3), ({ cluster }) => cluster.agent(3).kill()),
       expect: { WitnessDown: [/h3 does not answer/, /Bring it back/] },

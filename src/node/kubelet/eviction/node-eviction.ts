@@ -4,10 +4,12 @@ import type { Command } from '../../../platform/host/command.js';
 import { createEventRecorder, nodeReference } from '../../../client/event-recorder.js';
 import { ManagedImages } from '../../images/managed-images.js';
 import { ImageCollector } from '../../images/image-collector.js';
+import { ImageHolder, type ImageHolderDeps } from '../../images/image-holder.js';
 import type { PeerImages } from '../../images/peer-images.js';
 import { EvictionManager } from './eviction-manager.js';
 import { PodMeter } from './pod-meter.js';
 import { parseThresholds } from './thresholds.js';
+import { registryAuths } from '../registry-auth.js';
 import type { Kubelet } from '../kubelet.js';
 import type { Image, Runtime } from '../../runtime/runtime.js';
 import type { NodeDeps } from '../node-kubelet.js';
@@ -57,6 +59,10 @@ export interface EvictionSettings {
   readonly server: () => string;
 }
 
+/** Images for the pods of other nodes are fetched only while a fifth of the disk is free, or 8 GiB. */
+const isSpare = (room: { readonly available: number; readonly capacity: number } | undefined) =>
+  !room || room.available >= Math.min(room.capacity / 5, 8 * 2 ** 30);
+
 export interface Eviction {
   readonly manager: EvictionManager;
   readonly services: readonly Service[];
@@ -66,7 +72,7 @@ export interface Eviction {
   /**
    * The kubelet asks the manager whether to admit a pod, so it is created later and given here before either starts.
    */
-  readonly manage: (kubelet: ManagedKubelet) => void;
+  readonly manage: (kubelet: ManagedKubelet, sources: Pick<ImageHolderDeps, 'images' | 'nodes'>) => void;
   readonly pressure: () => Promise<{ readonly memory: boolean; readonly disk: boolean; readonly pids: boolean }>;
 }
 
@@ -79,6 +85,7 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
   const managed = new ManagedImages(config.dataDir);
   const imageDirectory = () => runtime.imageDirectory().catch(() => undefined);
   const room = async () => (await readDisk(await imageDirectory())).room;
+  let holder: ImageHolder | undefined;
   const collector = new ImageCollector(
     {
       ...deps,
@@ -86,6 +93,7 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
       managed,
       room,
       nodeEvent,
+      held: () => holder?.ids() ?? new Set(),
       keptElsewhere: async (image) => parts.isWorker === true || keptElsewhere(parts.peers, image, server()),
     },
     { highPercent: config.imageGcHighPercent, lowPercent: config.imageGcLowPercent },
@@ -99,6 +107,8 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
     ...parts.logs.spares(imageDir),
     { directory: imageDir, remove: async (isEnough) => kubelet?.removeDeadContainers(isEnough) },
     { directory: imageDir, remove: () => collector.collectAll() },
+    // A pod that runs here counts for more than one that might come.
+    { directory: imageDir, remove: () => collector.collectAll({ alsoHeld: true }).then(() => holder?.check()) },
   ];
   const thresholds = parseThresholds(config.evictionHard);
   const ofMemory = thresholds.find(({ signal }) => settings.ownsMachine && signal === 'memory.available');
@@ -149,8 +159,15 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
       pids: conditions.has('PIDPressure'),
     });
   };
-  const services = [manager, ceiling, shortages, collector];
-  return { manager, services, collector, managed, memory, pressure, manage: (given) => void (kubelet = given) };
+  const services: Service[] = [manager, ceiling, shortages, collector];
+  const manage: Eviction['manage'] = (given, sources) => {
+    kubelet = given;
+    if (parts.isWorker || !settings.ownsMachine) return;
+    const hasRoom = () => room().then(isSpare);
+    holder = new ImageHolder({ ...deps, ...sources, runtime, authsOf: registryAuths, hasRoom }, nodeName);
+    services.push(holder);
+  };
+  return { manager, services, collector, managed, memory, pressure, manage };
 }
 
 /**
