@@ -283,7 +283,7 @@ function describeSharedVolume(): void {
         first('mkdir -p /data/part && echo first >/data/part/log'),
       );
       await apply('shared-client');
-      await untilPrints('the client has the mount', / nfs4 /, () => client('grep " /data " /proc/mounts'));
+      await untilPrints('the client has the mount', / nfs4 .*,hard,/, () => client('grep " /data " /proc/mounts'));
       await client(
         'echo client >>/part/log && chown 1234:5678 /part/log && dd if=/dev/zero of=/data/large bs=1M count=8',
       );

@@ -17,6 +17,7 @@ import {
 } from 'node:fs/promises';
 import { basename, dirname, join, sep } from 'node:path';
 import { promisify } from 'node:util';
+import { systemClock } from '../../base/clock.js';
 
 const run = promisify(execFile);
 /** A server that does not answer any more must not keep a pod from going. */
@@ -62,6 +63,12 @@ export async function isMountPoint(path: string): Promise<boolean> {
   return (await mountPoints()).includes(await listedAs(path));
 }
 
+/** Whether an NFS export is mounted there. Its server is not asked. */
+export async function isNfsMount(path: string): Promise<boolean> {
+  const lines = (await readMounts()).split('\n').filter((line) => line.split(' ')[2]?.startsWith('nfs'));
+  return lines.length > 0 && pointsOf(lines.join('\n')).includes(await listedAs(path));
+}
+
 /** Mount points at or below a path, in the order of mounting. */
 export async function mountsBelow(path: string): Promise<string[]> {
   const directory = await listedAs(path);
@@ -71,16 +78,25 @@ export async function mountsBelow(path: string): Promise<string[]> {
   return pointsOf(text).filter((path) => path === directory || path.startsWith(directory + sep));
 }
 
+/** Does not wait for a program that cannot be killed, as when it writes the last data to a server that is gone. */
+async function unmount(...args: readonly string[]): Promise<void> {
+  const late = new AbortController();
+  const cancel = systemClock.timer(UNMOUNT_TIMEOUT_MS, () => late.abort());
+  await run('umount', args, { signal: late.signal, killSignal: 'SIGKILL' }).finally(cancel);
+}
+
 /** Throws when something stays mounted. */
 export async function unmountBelow(directory: string): Promise<void> {
   const points = await mountsBelow(directory);
   if (points.length === 0) return;
   for (const point of points.reverse()) {
+    // With these flags umount(8) does not look at the mount, which would wait for its server.
+    const flags = (await isNfsMount(point)) ? ['--no-canonicalize', '--internal-only'] : [];
     try {
-      await run('umount', [point], { timeout: UNMOUNT_TIMEOUT_MS, killSignal: 'SIGKILL' });
+      await unmount(...flags, point);
     } catch {
-      // Out of reach at once, gone when its last user is.
-      await run('umount', ['--lazy', point], { timeout: UNMOUNT_TIMEOUT_MS, killSignal: 'SIGKILL' });
+      // Out of reach at once, gone when its last user is. A program that hangs may have got that far.
+      if (await isMountPoint(point)) await unmount('--lazy', ...flags, point);
     }
   }
   const [left] = await mountsBelow(directory);

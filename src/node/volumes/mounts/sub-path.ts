@@ -7,7 +7,9 @@
 import { chmod, chown, mkdir, readdir, readlink, realpath, rmdir, stat, unlink, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
-import { mountsBelow, unmountBelow } from '../../../platform/host/mounts.js';
+import { launchedCommand } from '../../../platform/host/launcher.js';
+import { isNfsMount, mountsBelow, unmountBelow } from '../../../platform/host/mounts.js';
+import { answers } from '../nfs/nfs-mount.js';
 import { PinnedFile } from '../pinned-file.js';
 import { relativeSegments } from '../safe-paths.js';
 import { VolumeError } from '../volume-error.js';
@@ -33,6 +35,8 @@ export async function openSubPath(
     throw new VolumeError(`subPath is longer than ${MAX_PATH_BYTES} bytes`);
   const segments = relativeSegments(subPath);
   if (!segments) throw new VolumeError(`subPath "${subPath}" must be a relative path without '..'`);
+  if ((await isNfsMount(volumePath)) && !(await answers(launchedCommand, volumePath)))
+    throw new VolumeError('the NFS server of the volume does not answer');
   const root = await realpath(volumePath);
   const realPath = await resolveExisting(root, segments);
   const resolved = relativeSegments(relative(root, realPath));

@@ -1,9 +1,11 @@
 /** Loads the sharing of volumes over NFS once a volume needs it. */
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
+import { PODS } from '../../../api/resource.js';
 import { isSharedOverNfs } from '../../../api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
-import type { Informer } from '../../../client/informer.js';
+import type { Client } from '../../../client/client.js';
+import { Informer } from '../../../client/informer.js';
 import type { NfsSharing, NfsSharingDeps } from './sharing.js';
 import { exportedVolumes } from '../replicated/volume-users.js';
 import { lazyHandlers, type NodeHandlers } from '../../../client/node-calls/calls.js';
@@ -18,6 +20,7 @@ export interface LazyNfsSharing extends Service {
 
 export function lazyNfsSharing(
   deps: NfsSharingDeps & {
+    readonly client: Client;
     readonly volumes: Informer<PersistentVolume>;
     readonly nodes: Informer<Node>;
     readonly leasesSynced: Promise<void>;
@@ -28,13 +31,15 @@ export function lazyNfsSharing(
   let loading: Promise<NfsSharing> | undefined;
   let sharing: NfsSharing | undefined;
   let isStopped = false;
+  const pods = new Informer(deps, PODS, { fieldSelector: `spec.nodeName=${nodeName}` });
   const load = () =>
     (loading ??= (async () => {
       const module = await import('./sharing.js');
       // Until the caches have synced, every volume seems to be gone, and its server would be stopped.
       await Promise.all([deps.volumes.synced, deps.nodes.synced, deps.leasesSynced]);
-      sharing = new module.NfsSharing(deps, nodeName, dataDir);
+      sharing = new module.NfsSharing({ ...deps, pods }, nodeName, dataDir);
       if (isStopped) sharing.stop();
+      else await pods.start();
       return sharing;
     })());
   const begin = () =>
@@ -45,9 +50,10 @@ export function lazyNfsSharing(
       deps.volumes.addHandler({ onUpsert: (volume) => (isSharedOverNfs(volume) ? begin() : undefined) });
       if ((await exportedVolumes(dataDir)).length > 0) begin();
     },
-    stop() {
+    async stop() {
       isStopped = true;
-      return Promise.resolve(sharing?.stop());
+      sharing?.stop();
+      await pods.stop();
     },
     handlers: lazyHandlers('nfs', async () => (await load()).exports.handlers),
     mount: async (...args) => (await load()).mounts.mount(...args),

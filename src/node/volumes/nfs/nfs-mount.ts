@@ -9,6 +9,21 @@ import { VolumeError } from '../volume-error.js';
 /** A server that does not answer must not hold the pod's worker for ever. */
 const TIMEOUT_MS = 90_000;
 
+const PROBE_MS = 10_000;
+
+/** The wait is another program's, because a hard mount would keep a thread of the agent until the server is back. */
+export const answers = async (command: Command, target: string): Promise<boolean> =>
+  (await command.run('stat', ['--file-system', '--', target], { timeoutMs: PROBE_MS })).code !== -1;
+
+/**
+ * Fails the requests that wait in a hard mount, with the writes in them, so that its killed users can exit. Only a
+ * forced unmount does that. It is done to a copy of the mount, so that it can be repeated.
+ */
+export async function failRequests(command: Command, target: string): Promise<void> {
+  const umount = ['umount', '--force', '--no-canonicalize', '--internal-only', '--', target];
+  await command.run('unshare', ['--mount', ...umount]);
+}
+
 export async function mountNfs(
   command: Command,
   { server, path, readOnly }: NFSVolumeSource,

@@ -4,7 +4,7 @@ import { isShuttingDown } from '../../../api/skein/maintenance.js';
 import { isReady } from '../../../api/readiness.js';
 import { annotationOf, COPIES, nodesOfVolume, usableCopies } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
-import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
+import type { Node, PersistentVolume, Pod } from '../../../api/types/core-v1.js';
 import { mountsNfs, workerIdOf, type WorkerName } from '../../../api/workers/nodes.js';
 import { lastHolderOf } from '../replicated/lease-plan.js';
 
@@ -22,6 +22,13 @@ export function loopbackAddressOf(volume: string): string {
 /** Whether the worker of a certificate is still registered, and trusted with NFS. */
 export const mayMount = ({ id }: WorkerName, node: Node | undefined): boolean =>
   workerIdOf(node) === id && mountsNfs(node);
+
+/** The time that killed containers get to send their last writes. */
+const FLUSH_MS = 30_000;
+
+/** Whether a pod's containers should have ended. The time of a deletion is the end of its grace period. */
+export const isOverdue = (pod: Pod | undefined, nowMs: number): boolean =>
+  !pod || nowMs > Date.parse(pod.metadata.deletionTimestamp ?? '') + FLUSH_MS;
 
 export interface Placement {
   readonly volume: PersistentVolume;

@@ -15,7 +15,7 @@ import { forgetUse, recordUse, usingDirectories } from '../replicated/volume-use
 import { mountWriters } from '../../../platform/host/writers.js';
 import { unbindSubPaths } from '../mounts/sub-path.js';
 import { VolumeError } from '../volume-error.js';
-import { mountNfs } from './nfs-mount.js';
+import { answers, failRequests, mountNfs } from './nfs-mount.js';
 import { loopbackAddressOf, TUNNEL_PORT } from './plan.js';
 import { NfsTunnel, type NfsTunnelDeps } from './tunnel.js';
 
@@ -23,6 +23,8 @@ export interface SharedMountsDeps extends NfsTunnelDeps {
   readonly command: Command;
   /** Whether the servers let this node in. */
   readonly isAllowed: () => boolean;
+  /** Whether the pod with this uid was deleted, and its containers should have ended by now. */
+  readonly isOverdue: (uid: string) => boolean;
   /** Resolves with the volume's term once this node has it. */
   readonly takeOver: (volume: string) => Promise<number>;
   /** Kills the containers whose mounts match, as users of this volume. */
@@ -31,15 +33,22 @@ export interface SharedMountsDeps extends NfsTunnelDeps {
 
 const VOLUME_FILE = 'nfs-volume';
 const TERM_FILE = 'nfs-term';
-/** `soft`: without a server, I/O fails after about three minutes. With `hard`, such a pod could never be deleted. */
-const OPTIONS = ['vers=4.1', 'proto=tcp', `port=${TUNNEL_PORT}`, 'soft', 'timeo=300', 'retrans=5'];
+/**
+ * `hard`: without a server, I/O waits, so that no cached write is dropped. `nosharecache`: the requests of one pod can
+ * be failed without those of the others.
+ */
+const OPTIONS = ['vers=4.1', 'proto=tcp', `port=${TUNNEL_PORT}`, 'hard', 'nosharecache', 'timeo=300'];
+/** A process that closes a file sends more requests when the first have failed. */
+const FAILING_ROUNDS = 20;
 
 const mountIn = (directory: string) => join(directory, 'mount');
+const podDirectoryOf = (directory: string) => dirname(dirname(dirname(directory)));
 
 export class SharedMounts {
   private readonly tunnels = new Map<string, NfsTunnel>();
   private readonly turns = new KeyedMutex();
   private readonly following = new Set<string>();
+  private readonly releasing = new Set<string>();
 
   constructor(
     private readonly deps: SharedMountsDeps,
@@ -73,6 +82,13 @@ export class SharedMounts {
   /** Follows each mounted volume to its server. A volume that takes long delays no other. */
   async sweep(): Promise<void> {
     const using = await usingDirectories(this.dataDir, VOLUME_FILE);
+    for (const directory of [...using.values()].flat()) {
+      if (this.releasing.has(directory) || !this.deps.isOverdue(basename(podDirectoryOf(directory)))) continue;
+      this.releasing.add(directory);
+      void this.release(directory)
+        .catch((error: unknown) => this.deps.log.warn('failed to release an NFS mount', { error: errorText(error) }))
+        .finally(() => this.releasing.delete(directory));
+    }
     for (const volume of new Set([...using.keys(), ...this.tunnels.keys()])) {
       this.tunnels.get(volume)?.leadTo(this.deps.serverOf(volume));
       if (this.following.has(volume)) continue;
@@ -89,6 +105,19 @@ export class SharedMounts {
   close(): void {
     for (const tunnel of this.tunnels.values()) tunnel.close();
     this.tunnels.clear();
+  }
+
+  /** A killed process cannot exit before its writes are sent, so a deleted pod would wait for its server for ever. */
+  private async release(directory: string): Promise<void> {
+    const target = mountIn(directory);
+    if (!(await isMountPoint(target)) || (await answers(this.deps.command, target))) return;
+    const pod = basename(podDirectoryOf(directory));
+    this.deps.log.warn('dropping the unsent writes of a deleted pod, whose NFS server does not answer', { pod });
+    await this.failAll(target);
+  }
+
+  private async failAll(target: string): Promise<void> {
+    for (let round = 0; round < FAILING_ROUNDS; round++) await failRequests(this.deps.command, target);
   }
 
   private async follow(volume: string, directories: readonly string[]): Promise<void> {
@@ -114,7 +143,7 @@ export class SharedMounts {
   }
 
   private async unmountStale(volume: string, directory: string): Promise<void> {
-    const podDirectory = dirname(dirname(dirname(directory)));
+    const podDirectory = podDirectoryOf(directory);
     const target = mountIn(directory);
     const ownPart = target.slice(dirname(podDirectory).length);
     const device = await mountWriters((point) => point.endsWith(ownPart));
@@ -122,7 +151,15 @@ export class SharedMounts {
       // The device number alone may be another file system's as soon as this one is unmounted.
       const mounts = `${device}.* - nfs4 ${loopbackAddressOf(volume)}:/`;
       this.deps.log.info('restarting the users of a volume that has moved', { volume, pod: basename(podDirectory) });
-      await this.deps.kill(volume, mounts);
+      await this.deps.kill(volume, mounts).catch(async (error: unknown) => {
+        this.deps.log.warn('failing the NFS requests of processes that do not exit', {
+          volume,
+          error: errorText(error),
+        });
+        // They wait for the former server, and the new one takes no writes of an earlier term.
+        await this.failAll(target);
+        await this.deps.kill(volume, mounts);
+      });
       await unbindSubPaths(this.deps.command, podDirectory);
       await this.deps.command.run('umount', ['--lazy', '--no-canonicalize', '--internal-only', '--', target]);
       if (await isMountPoint(target)) throw new VolumeError(`${target} is still mounted`);

@@ -6,7 +6,7 @@ import { errorText, type Logger } from '../../../base/log.js';
 import type { Command } from '../../../platform/host/command.js';
 import { isShuttingDown } from '../../../api/skein/maintenance.js';
 import { annotationOf, COPIES, isSharedOverNfs, nodesOfVolume } from '../../../api/storage/claims.js';
-import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
+import type { Node, PersistentVolume, Pod } from '../../../api/types/core-v1.js';
 import { mountsNfs } from '../../../api/workers/nodes.js';
 import type { Lister } from '../../../client/informer.js';
 import type { VolumePool } from '../pool/volume-pool.js';
@@ -15,7 +15,7 @@ import { volumeUsers } from '../replicated/volume-users.js';
 import { VolumeError } from '../volume-error.js';
 import type { NodeCalls } from '../../../client/node-calls/calls.js';
 import { NfsExports } from './exports.js';
-import { mayMount, serverOf, shouldHandOver, shutsDownAlone } from './plan.js';
+import { isOverdue, mayMount, serverOf, shouldHandOver, shutsDownAlone } from './plan.js';
 import { SharedMounts } from './shared-mounts.js';
 
 export interface NfsSharingDeps {
@@ -37,7 +37,7 @@ export class NfsSharing {
   private readonly cancels: readonly Cancel[];
 
   constructor(
-    private readonly deps: NfsSharingDeps,
+    private readonly deps: NfsSharingDeps & { readonly pods: Lister<Pod> & { readonly hasSynced: boolean } },
     private readonly self: string,
     private readonly dataDir: string,
   ) {
@@ -55,6 +55,12 @@ export class NfsSharing {
       {
         ...deps,
         isAllowed: () => mountsNfs(this.nodeNamed(self)),
+        isOverdue: (uid) =>
+          deps.pods.hasSynced &&
+          isOverdue(
+            deps.pods.list().find(({ metadata }) => metadata.uid === uid),
+            deps.clock.nowMs(),
+          ),
         serverOf: (volume) => this.serverOf(volume),
         takeOver: async (volume) => (await this.open(volume)).term,
         kill: (volume, mounts) => deps.replicated.killUsers(volume, mounts),

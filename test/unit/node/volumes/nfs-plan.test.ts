@@ -3,7 +3,7 @@ import type { Lease } from '../../../../src/api/types/coordination-v1.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
 import { Ganesha, reasonIn } from '../../../../src/node/volumes/nfs/ganesha.js';
 import { ganeshaConfig } from '../../../../src/node/volumes/nfs/ganesha-config.js';
-import { serverOf, shouldHandOver, shutsDownAlone } from '../../../../src/node/volumes/nfs/plan.js';
+import { isOverdue, serverOf, shouldHandOver, shutsDownAlone } from '../../../../src/node/volumes/nfs/plan.js';
 import { onNode, volume } from '../../api/storage/objects.js';
 
 const replicated = volume(
@@ -103,5 +103,13 @@ describe('the NFS server of a volume', () => {
   it('takes no path that would change its configuration', () => {
     for (const directory of ['/a"; Path = "/', '/a\nb', '/a\\'])
       assert.throws(() => ganeshaConfig({ volume: 'v', term: 1, directory, isRestart: false }), /cannot use/);
+  });
+});
+
+describe('the waiting requests of a pod over NFS', () => {
+  it('are given up only when it is gone, or was deleted and has had time to send them', () => {
+    const deleted = { metadata: { deletionTimestamp: '1970-01-01T00:01:00Z' } };
+    const verdicts = [isOverdue({ metadata: {} }, 1e12), isOverdue(deleted, 89_000), isOverdue(deleted, 91_000)];
+    assert.deepEqual([...verdicts, isOverdue(undefined, 0)], [false, false, true, true]);
   });
 });
