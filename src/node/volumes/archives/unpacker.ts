@@ -5,6 +5,8 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdir } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { getSystemErrorMap } from 'node:util';
 import { constants } from 'node:os';
@@ -81,12 +83,13 @@ export class Unpacker {
   }
 
   private install(): Promise<void> {
-    this.installed ??= putProgram(this.program, nativeProgram('unpacker', process.arch) ?? Buffer.of()).catch(
-      (error: unknown) => {
+    // A machine that gets only a path has no directory for volumes yet.
+    this.installed ??= mkdir(dirname(this.program), { recursive: true })
+      .then(() => putProgram(this.program, nativeProgram('unpacker', process.arch) ?? Buffer.of()))
+      .catch((error: unknown) => {
         this.installed = undefined;
         throw error;
-      },
-    );
+      });
     return this.installed;
   }
 }
