@@ -15,6 +15,8 @@ import { LevelDisk, markOf } from '../../store/level-disk.js';
 import type { ObjectRecord } from '../../store/record.js';
 import { SealedDisk } from '../../store/sealed-disk.js';
 import { NEXT_STORE_KEY_FILE, STORE_KEY_FILE, storeKeyFor } from '../../security/identity/store-key.js';
+import { membersOf } from './backup-bundle.js';
+import { withSavedPaths } from './changed-records.js';
 import { checkBackup, recordsIn, type BackupSummary } from './backup-saving.js';
 import { writeFoundingFacts } from '../../cluster/joining/founding-file.js';
 import { lockStore } from '../../store/level/view.js';
@@ -80,7 +82,8 @@ export async function restore(
     await rm(fresh, { recursive: true, force: true });
     await mkdir(fresh, { mode: 0o700 });
     const path = join(fresh, 'store');
-    await fill(path, rewrite(recordsIn(file, passphrase)), summary);
+    const records = withSavedPaths(recordsIn(file, passphrase), (await membersOf(file, passphrase)) ?? []);
+    await fill(path, rewrite(records), summary);
     const aside = present.length > 0 ? await putAside(dataDir, present) : undefined;
     const { clusterCidr, serviceCidr, keys } = summary.header;
     await writeFoundingFacts(dataDir, { clusterCidr, serviceCidr, ...(keys ? { keys } : {}) });

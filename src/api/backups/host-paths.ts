@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { posix } from 'node:path';
 import type { KubeObject } from '../object.js';
 import { PERSISTENTVOLUMECLAIMS } from '../resource.js';
-import type { PersistentVolumeClaim, Pod, PodSpec, PodTemplateSpec, Volume } from '../types/core-v1.js';
+import type { Node, PersistentVolumeClaim, Pod, PodSpec, PodTemplateSpec, Volume } from '../types/core-v1.js';
 import { BACKUP_ANNOTATION, type SavedPath } from './resources.js';
 import { unboundClaim } from './restored-claims.js';
 import { containersIn, hostPathOf, podOf, writtenVolumes } from './workloads.js';
@@ -45,16 +45,11 @@ const SYSTEM_TREES = [
 ];
 const SYSTEM_FILES = ['localtime', 'timezone', 'hosts', 'hostname', 'resolv.conf', 'machine-id', 'os-release'];
 /** What is below these may be a user's. */
-const SYSTEM_PATHS = new Set([
-  '/',
-  '/etc',
-  '/tmp',
-  '/usr',
-  '/var',
-  '/var/lib',
-  ...SYSTEM_FILES.map((one) => `/etc/${one}`),
-]);
-const REMOVABLE_DISKS = '/run/media';
+const SYSTEM_PATHS = new Set(['/tmp', ...SYSTEM_FILES.map((one) => `/etc/${one}`)]);
+/** What is below these is a user's, although they are in the system's trees. */
+const USER_TREES = ['/run/media', '/var/lib/docker/volumes', '/var/lib/containers/storage/volumes'];
+/** A pod may keep data in these, but they are mostly the system's. So they are listed as missing, and not saved. */
+const MIXED_PATHS = new Set(['/', '/etc', '/usr', '/var', '/var/lib']);
 const SPECIAL_TYPES = ['Socket', 'CharDevice', 'BlockDevice'];
 
 export function holdsData(volume: Volume): boolean {
@@ -62,7 +57,7 @@ export function holdsData(volume: Volume): boolean {
   if (path === undefined) return true;
   if (path.endsWith('.sock') || SPECIAL_TYPES.includes(volume.hostPath?.type ?? '') || SYSTEM_PATHS.has(path))
     return false;
-  return isWithin(path, REMOVABLE_DISKS) || !SYSTEM_TREES.some((one) => isWithin(path, one));
+  return USER_TREES.some((one) => path.startsWith(`${one}/`)) || !SYSTEM_TREES.some((one) => isWithin(path, one));
 }
 
 const isNamedIn = ({ metadata }: PodTemplateSpec, annotation: string, { name }: Volume): boolean =>
@@ -79,7 +74,8 @@ export function includedPathsOf(pod: PodTemplateSpec, isAccepted: IsAccepted = (
   return writtenVolumes(pod.spec).flatMap((volume) => {
     const path = hostPathOf(volume);
     if (path === undefined || isSkippedBy(pod, volume)) return [];
-    return isNamedIn(pod, BACKUP_ANNOTATION.hostPaths, volume) || (holdsData(volume) && !isAccepted(path)) ? path : [];
+    if (isNamedIn(pod, BACKUP_ANNOTATION.hostPaths, volume)) return path;
+    return holdsData(volume) && !MIXED_PATHS.has(path) && !isAccepted(path) ? path : [];
   });
 }
 
@@ -112,6 +108,12 @@ export function homeOf({ node, path }: SavedPath, saved: readonly SavedPath[], p
   const [present, ...more] = hostPathsOf(pods).filter((one) => one.path === path);
   return present && more.length === 0 && saved.filter((one) => one.path === path).length === 1 ? present.node : node;
 }
+
+/** The path that is this one or contains it, if a backup file has that for a restored Node. */
+export const savedPathAround = (node: Node | undefined, path: string): string | undefined =>
+  node?.metadata.annotations?.[BACKUP_ANNOTATION.savedPaths]
+    ?.split('\n')
+    .find((one) => one !== '' && isWithin(posix.resolve('/', path), one));
 
 /** Whether the pod mounts the path, or something inside it. */
 export const mountsPath = (spec: PodSpec | undefined, path: string): boolean =>

@@ -26,6 +26,8 @@ export const BACKUP_ANNOTATION = {
   allowDataLoss: `${BACKUP_GROUP}/allow-data-loss`,
   /** On a workload of a restored cluster, until its paths are filled. */
   held: `${BACKUP_GROUP}/held`,
+  /** On a Node that was restored from a file: the paths that the file has, one a line. No pod creates them empty. */
+  savedPaths: `${BACKUP_GROUP}/saved-paths`,
   /** On the record of a Compose project that was restored under a new name: the namespaces of its originals. */
   copyOf: `${BACKUP_GROUP}/copy-of`,
   /** On a claim. */

@@ -4,7 +4,7 @@ import type { ArchiveSink, SavedArchive } from '../../api/backups/archive-files.
 import { NoteReader, noteWarning } from '../../api/backups/archive-note.js';
 import { volumeFile } from '../../api/backups/catalog.js';
 import { objectsOf, type StoredObject } from '../../api/backups/contents.js';
-import { hostPathsOf, mountsPath, type HostPath } from '../../api/backups/host-paths.js';
+import { hostPathsOf, mountsPath, savedPathAround, type HostPath } from '../../api/backups/host-paths.js';
 import { BACKUPSCHEDULES, type UnsavedData } from '../../api/backups/resources.js';
 import { acceptedBy, claimText, pathText, unchosen } from '../../api/backups/summary.js';
 import { acceptedIn, omissionsOf } from '../../api/backups/unsaved-data.js';
@@ -16,6 +16,7 @@ import {
   DAEMONSETS,
   DEPLOYMENTS,
   JOBS,
+  NODES,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
   PODS,
@@ -94,7 +95,12 @@ async function savePath(client: HttpClient, wanted: HostPath, sink: ArchiveSink,
   }
 }
 
-/** Fills a path that is missing or empty, and that no pod uses. Resolves with the node's notes. */
+const waits = ({ status }: Pod) =>
+  [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])].every(
+    ({ state }) => !state?.running,
+  );
+
+/** Fills a path that is missing or empty, and that no pod uses yet. Resolves with the node's notes. */
 export async function loadPath(
   client: HttpClient,
   archive: SavedArchive,
@@ -102,8 +108,9 @@ export async function loadPath(
   moves: ReadonlyMap<string, string>,
 ): Promise<readonly string[]> {
   const node = await standIn(client, former, moves);
+  const isAwaited = savedPathAround(await client.get(NODES, '', node), path) !== undefined;
   const user = (await client.list(PODS)).items.find(
-    (pod) => pod.spec?.nodeName === node && !hasEnded(pod) && mountsPath(pod.spec, path),
+    (pod) => pod.spec?.nodeName === node && mountsPath(pod.spec, path) && !hasEnded(pod) && !(isAwaited && waits(pod)),
   );
   if (user) {
     const { namespace, name } = user.metadata;

@@ -14,7 +14,6 @@ import {
   type ListedBackup,
 } from '../../api/backups/resources.js';
 import { secretWith, type Credentials, type TargetPlace } from '../../api/backups/target.js';
-import type { KubeObject } from '../../api/object.js';
 import { SECRETS } from '../../api/resource.js';
 import { rfc3339, type Clock } from '../../base/clock.js';
 import { safeSuffix, uuid, type Random } from '../../base/random.js';
@@ -25,10 +24,10 @@ import { Repository } from './node/repository.js';
 import { checkRestic, Restic } from './node/restic.js';
 import { keyString } from '../../store/object-store.js';
 import type { ObjectRecord } from '../../store/record.js';
-import { NO_STAMP } from '../../store/stamp.js';
 import { readObjects, storedIn } from './peer/store-capture.js';
 import { inScratch } from './peer/scratch.js';
 import { saveBackup } from '../../admin/offline/backup-saving.js';
+import { recordWith, withValue } from '../../admin/offline/changed-records.js';
 import { isContext, NewMachines } from '../../admin/offline/new-machines.js';
 import { checkVacant, restore, type Restored } from '../../admin/offline/restore.js';
 
@@ -145,24 +144,10 @@ export async function* rewritten(
     if (record.revision > (newest?.revision ?? -1)) newest = record;
     const value = storedIn(record).map((stored) => objects.rewrite(stored))[0];
     if (value === record.value) yield record;
-    else if (value)
-      yield recordWith(record, record.key, value, record.document !== undefined || record.pending.length > 0);
+    else if (value) yield withValue(record, value);
   }
   for (const { group, resource, object } of added()) {
     const { namespace = '', name = '' } = object.metadata;
     if (newest) yield recordWith(newest, keyString({ group, resource, namespace, name }), object, true);
   }
-}
-
-/** Builds the record as if the write of `model` had created the object. */
-function recordWith(
-  { revision, version }: ObjectRecord,
-  key: string,
-  object: KubeObject,
-  hasDocument: boolean,
-): ObjectRecord {
-  const value = { ...object, metadata: { ...object.metadata, resourceVersion: String(revision) } };
-  const parts = { metadata: version, spec: version, status: version };
-  const pending = hasDocument ? [{ stamp: version, value }] : [];
-  return { key, revision, version, birth: version, buried: NO_STAMP, value, parts, document: undefined, pending };
 }

@@ -107,6 +107,7 @@ export class Kubelet implements Service {
     const sources = {
       objects,
       view: deps.view,
+      ownNode: async () => deps.node?.known() ?? deps.node?.read(),
       tokens: new ServiceAccountTokens(deps),
       operations: new StorageOperations(clock, deps.metrics ?? noMetrics),
       ...(deps.claims ? { claims: deps.claims } : {}),

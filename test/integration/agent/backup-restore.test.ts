@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { chmod, copyFile, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { chmod, copyFile, mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import { REVISION_GAP } from '../../../src/store/backup/restored-store.js';
 import { run } from '../../e2e/harness/command.js';
 import { commandLine, MAIN } from '../../e2e/harness/program.js';
@@ -14,6 +16,8 @@ import { skein } from '../../unit/cli/terminal.js';
 import { defaultKubectl } from '../../e2e/harness/kubectl.js';
 
 const KUBECTL = defaultKubectl ?? 'kubectl';
+
+const erase = (path: string) => unmountBelow(path).then(() => rm(path, { recursive: true, force: true }));
 
 describe('a cluster of one machine', function () {
   this.timeout(180_000);
@@ -29,7 +33,7 @@ describe('a cluster of one machine', function () {
     for (const name of ['api', 'p2p', 'kubelet']) ports.push(`--${name}-port`, String(await freePort()));
   });
   afterEach(() => stop('SIGTERM'));
-  after(() => rm(dir, { recursive: true, force: true }));
+  after(() => erase(dir));
 
   async function start(): Promise<void> {
     const place = ['--name', 'one', '--data-dir', dataDir, '--address', '127.0.0.1', '--read-only-port', '0'];
@@ -130,5 +134,40 @@ describe('a cluster of one machine', function () {
     assert.equal(verified.code, 1);
     assert.match(verified.out, /^MANIFEST-999999: is missing$/m);
     assert.equal(await readFile(current, 'utf8'), 'MANIFEST-999999\n', 'nothing is repaired in place');
+  });
+
+  it('starts no pod on a new machine before its path has the saved files', async () => {
+    const [backup, path] = [join(dir, 'with-path'), join(dir, 'uploads')];
+    const state = async () =>
+      JSON.parse(await ok('get', 'pod', 'web', '-o', 'json')).status.containerStatuses?.[0].state;
+    const runs = () => eventually('the pod runs', 60_000, async () => (await state())?.running !== undefined);
+    await erase(dataDir);
+    await mkdir(path);
+    await writeFile(join(path, 'photo'), 'a photo');
+    await start();
+    const spec = {
+      containers: [{ name: 'c', image: 'c', volumeMounts: [{ name: 'v', mountPath: '/v' }] }],
+      volumes: [{ name: 'v', hostPath: { path, type: 'DirectoryOrCreate' } }],
+    };
+    await writeFile(
+      join(dir, 'pod.json'),
+      JSON.stringify({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec }),
+    );
+    await eventually('the pod is admitted', 30_000, () => ok('apply', '-f', join(dir, 'pod.json')));
+    await runs();
+    await ok('backup', '-o', backup, '--clear-text');
+    await stop('SIGTERM');
+    for (const lost of [dataDir, path]) await erase(lost);
+
+    await ok('restore', backup);
+    await start();
+    await eventually('the pod says what it waits for', 60_000, async () =>
+      /waits for its files from the backup/.test(await ok('get', 'events', '-o', 'json')),
+    );
+    await eventually('the pod is shown as waiting', 30_000, async () => (await state())?.waiting !== undefined);
+    assert.equal(existsSync(path), false);
+    await ok('volume', 'load', backup);
+    assert.equal(await readFile(join(path, 'photo'), 'utf8'), 'a photo');
+    await runs();
   });
 });

@@ -2,13 +2,30 @@
 import { open, stat } from 'node:fs/promises';
 import { makeDirectories } from '../../../base/directories.js';
 import { fallBackOn } from '../../../base/expected-errors.js';
-import type { HostPathVolumeSource } from '../../../api/types/core-v1.js';
+import { savedPathAround } from '../../../api/backups/host-paths.js';
+import type { HostPathVolumeSource, Node } from '../../../api/types/core-v1.js';
 import { VolumeError } from '../volume-error.js';
 
-export async function hostPath({ path, type = '' }: HostPathVolumeSource): Promise<string> {
+const statOf = (path: string) => stat(path).catch(fallBackOn(['ENOENT', 'ENOTDIR', 'EACCES'], undefined));
+
+/** A database would initialize an empty directory, and the saved files could then not be loaded. */
+async function refuseUnloaded(path: string, node: Node | undefined): Promise<void> {
+  const saved = savedPathAround(node, path);
+  if (saved === undefined || (await statOf(saved))) return;
+  throw new VolumeError(
+    `${saved} waits for its files from the backup: run "skein volume load FILE", or create the directory to start without them`,
+  );
+}
+
+/** @param ownNode is asked only for a path that is missing. */
+export async function hostPath(
+  { path, type = '' }: HostPathVolumeSource,
+  ownNode?: () => Promise<Node | undefined>,
+): Promise<string> {
   if (path.split('/').includes('..')) throw new VolumeError(`invalid HostPath "${path}": must not contain '..'`);
   if (path === '' || path.includes('\0')) throw new VolumeError(`invalid HostPath ${JSON.stringify(path)}`);
-  const found = await stat(path).catch(fallBackOn(['ENOENT', 'ENOTDIR', 'EACCES'], undefined));
+  const found = await statOf(path);
+  if (!found) await refuseUnloaded(path, await ownNode?.());
   const refuse = (what: string) => new VolumeError(`hostPath type check failed: ${path} is not a ${what}`);
   switch (type) {
     case '':

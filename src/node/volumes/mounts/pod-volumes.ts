@@ -57,6 +57,7 @@ export interface PodVolumesDeps {
   readonly claims?: ClaimMounter;
   readonly view?: KubeletView | undefined;
   readonly operations?: StorageOperations;
+  readonly ownNode?: Parameters<typeof hostPath>[1];
 }
 
 /** What the kubelet keeps in files for its pods. On the machine's disk ({@link PodVolumes}), or simulated. */
@@ -249,7 +250,7 @@ export class PodVolumes implements PodFiles {
       await mkdir(directory, { recursive: true, mode: 0o750 });
       return this.deps.claims.mount(pod, volume, directory);
     }
-    if (volume.hostPath) return { path: await hostPath(volume.hostPath), readOnly: false };
+    if (volume.hostPath) return { path: await hostPath(volume.hostPath, this.deps.ownNode), readOnly: false };
     const path = localVolumePath(this.podDirectory(pod.metadata.uid), volume);
     if (path === undefined) {
       const named = Object.keys(volume).find((key) => key !== 'name') ?? 'unknown';

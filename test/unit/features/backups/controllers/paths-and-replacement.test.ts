@@ -192,13 +192,29 @@ describe('backups of what is not on btrfs', () => {
   });
 
   it("hold each written path, unless it is the system's or was left out by choice", async () => {
-    const paths = ['/srv/db', '/srv/db/wal', '/srv/cache', '/run/x', '/', '/srv/x.sock', '/run/media/disk', '/var/log'];
+    const paths = [
+      '/srv/db',
+      '/srv/db/wal',
+      '/srv/cache',
+      '/run/x',
+      '/tmp',
+      '/srv/x.sock',
+      '/run/media/disk',
+      '/var/log',
+    ];
     const annotations = { 'backup.skein.dev/skip-host-paths': 'v2', 'backup.skein.dev/host-paths': 'v7' };
     seedDatabase(mounting(...paths.map(at), { hostPath: { path: '/srv/tty', type: 'CharDevice' } }), annotations);
     assert.equal((await backUp()).result, 'Succeeded');
     assert.deepEqual(done, ['save a:/srv/db', 'save a:/run/media/disk', 'save a:/var/log']);
     assert.deepEqual(taken[0]?.manifest.unsaved, [{ namespace: 'shop', what: 'the path /srv/cache', isSkipped: true }]);
     assert.deepEqual(schedule().status.lastGoodSkipped.claims, []);
+  });
+
+  it('hold a volume of Docker, and are incomplete while a pod may write anywhere on its machine', async () => {
+    seedDatabase(mounting(...['/var/lib/docker/volumes', '/var/lib/docker/volumes/db/_data', '/'].map(at)));
+    const { result, message } = await backUp();
+    assert.deepEqual([result, done], ['Incomplete', ['save a:/var/lib/docker/volumes/db/_data']]);
+    assert.match(message, /but not the path \/ of shop$/);
   });
 
   it('are incomplete without written data until that is accepted, but are not retried, and restore', async () => {
