@@ -14,6 +14,7 @@ import type { Random } from '../../src/base/random.js';
 import type { Client } from '../../src/client/client.js';
 import type { WholeCluster } from '../simulator/sim-agent.js';
 import type { SimPeer } from '../simulator/sim-cluster.js';
+import { IMPATIENT } from './data/manifests.js';
 
 export const NAMESPACE = 'default';
 export const DEPLOYED = ['web', 'api'] as const;
@@ -50,7 +51,11 @@ export const job = (name: string, completions: number, seconds: number) =>
     parallelism: 2,
     backoffLimit: 50,
     template: {
-      spec: { restartPolicy: 'Never', containers: [container({ command: ['sh', '-c', `sleep ${seconds}; exit 0`] })] },
+      spec: {
+        ...IMPATIENT,
+        restartPolicy: 'Never',
+        containers: [container({ command: ['sh', '-c', `sleep ${seconds}; exit 0`] })],
+      },
     },
   });
 

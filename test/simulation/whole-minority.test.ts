@@ -14,6 +14,7 @@ import {
 import type { Pod } from '../../src/api/types/core-v1.js';
 import { WholeCluster } from '../simulator/sim-agent.js';
 import type { SimPeer } from '../simulator/sim-cluster.js';
+import { IMPATIENT } from './data/manifests.js';
 
 const NAMESPACE = 'default';
 const CLAIM = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
@@ -31,7 +32,7 @@ const deploymentSpec = (app: string, spec: object) => ({
 });
 
 const jobSpec = (app: string, node: SimPeer, more: object = {}) => ({
-  template: { metadata: { labels: { app } }, spec: podSpec(node, { restartPolicy: 'Never' }) },
+  template: { metadata: { labels: { app } }, spec: podSpec(node, { ...IMPATIENT, restartPolicy: 'Never' }) },
   ...more,
 });
 
@@ -134,6 +135,19 @@ describe('a minority of whole agents', function () {
       }
     });
   }
+
+  it("leaves a Job's pod on it for 300 s before the work starts elsewhere", async () => {
+    await found(3);
+    const [alone, other] = [peerThat(false), peerThat(true)];
+    const template = { metadata: { labels: { app: 'job' } }, spec: podSpec(alone, { restartPolicy: 'Never' }) };
+    await create(other, JOBS, 'job', { spec: { template } });
+    const nodes = () => running(other, 'job').map(({ spec }) => spec?.nodeName);
+    await until('the pod runs', () => nodes().includes(alone.id));
+    cutOff(alone);
+    await run(290_000);
+    assert.deepEqual(nodes(), [alone.id]);
+    await until('it runs elsewhere', () => nodes().some((node) => node !== alone.id));
+  });
 
   for (const deadlineSeconds of [6, 40]) {
     it(`does not fail a Job that finished out of its sight before a deadline of ${deadlineSeconds} s`, async () => {

@@ -8,7 +8,7 @@ import { remove } from './data/commands.js';
 import { passDays, repair, stalemate } from './data/faults.js';
 import { addWorkers } from './data/history.js';
 import { listAt } from './data/ledger.js';
-import { EPHEMERAL, WRITER } from './data/manifests.js';
+import { EPHEMERAL, IMPATIENT, WRITER } from './data/manifests.js';
 import { World } from './data/world.js';
 
 /** A pod that prefers the node, so that a replacement can run elsewhere. */
@@ -34,7 +34,7 @@ describe('a partition in which no side has a majority', function () {
     for (const node of nodes) {
       const metadata = { namespace: 'default', name: node };
       const deployment = { selector: { matchLabels: { app: node } }, template: template(node, node, {}) };
-      const job = { backoffLimit: 1, template: template(node, 'job', { restartPolicy: 'Never' }) };
+      const job = { backoffLimit: 1, template: template(node, 'job', { ...IMPATIENT, restartPolicy: 'Never' }) };
       await client.create<KubeObject>(DEPLOYMENTS, { metadata, spec: deployment });
       await client.create<KubeObject>(JOBS, { metadata, spec: job });
     }

@@ -1,5 +1,6 @@
 /** The applications of the data histories. Their names are fixed, so that users reuse them and apply them twice. */
 import type { KubeObject } from '../../../src/api/object.js';
+import { patientTolerations } from '../../../src/api/placement/lost-nodes.js';
 import {
   DEPLOYMENTS,
   JOBS,
@@ -16,6 +17,8 @@ export type Manifest = readonly (readonly [ResourceRef, KubeObject])[];
 export const CLAIM_SPEC = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
 /** A pod on an unreachable node delays the deletion of its namespace by its grace period. */
 const QUICK = { terminationGracePeriodSeconds: 1 };
+/** A Job's pod with these is evicted as soon as any other, so that short faults reach it. */
+export const IMPATIENT = { tolerations: patientTolerations().map((one) => ({ ...one, tolerationSeconds: 5 })) };
 export const EPHEMERAL = [{ name: 'data', ephemeral: { volumeClaimTemplate: { spec: CLAIM_SPEC } } }];
 export const WRITER = { name: 'c', image: 'app:1', volumeMounts: [{ name: 'data', mountPath: '/data' }] };
 
@@ -58,7 +61,10 @@ export function manifestOf(app: App, namespace: string, jobSeconds = 600, writer
     }
     case 'job': {
       const containers = [{ name: 'c', image: 'app:1', command: ['sleep', String(jobSeconds)] }];
-      const spec = { backoffLimit: 0, template: { spec: { ...QUICK, restartPolicy: 'Never', containers } } };
+      const spec = {
+        backoffLimit: 0,
+        template: { spec: { ...QUICK, ...IMPATIENT, restartPolicy: 'Never', containers } },
+      };
       return [[JOBS, object('batch/v1', 'Job', 'batch', spec)]];
     }
   }
