@@ -132,7 +132,7 @@ describe('three databases and a bad migration', function () {
   }
 
   before(async () => {
-    // Each import makes another image, and a rollback refuses a name that may have moved.
+    // Each import makes another image, so the hosts share one.
     const [image, timeoutMs, first] = [join(ROOT, 'test/database/image'), 800_000, cluster.lab.dockerHost(1)];
     for (const SKEIN_DATABASE of ['postgres', 'mariadb']) {
       await must(image, [], { env: { SKEIN_DATABASE }, timeoutMs });

@@ -19,8 +19,9 @@ import { originOf } from './origins.js';
 import { isWorkload } from './project-client.js';
 import { isSameTemplate, type RecordedService, type Version } from './versions.js';
 
-/** The digest under which the registry of `image` has the image with this id, if the id says so. */
+/** The digest under which the registry of `image` has the image with this id, if the id says so; or the engine's id. */
 function digestOf(image: string, id = ''): string | undefined {
+  if (id.startsWith('sha256:')) return id;
   const [repository = '', digest] = id.split('@');
   return `/${repository}`.endsWith(`/${image.replace(/:[^:/]*$/, '').replace(/^docker\.io\//, '')}`)
     ? digest

@@ -112,9 +112,10 @@ describe('a rollback', () => {
     assert.deepEqual(translationOf(versionOf('{image: "db:1"}'), [live]).services[0]?.workload, live);
   });
 
-  it("names no digest that is not one of the image's own repository", () => {
-    for (const id of [DIGEST, `docker.io/library/mydb@${DIGEST}`])
-      assert.equal(translationOf(versionOf('{image: "db:1"}', id), []).services[0]?.images[0]?.reference, 'db:1');
+  it("names the engine's id, but no digest of another repository", () => {
+    const nameFor = (id: string) =>
+      translationOf(versionOf('{image: "db:1"}', id), []).services[0]?.images[0]?.reference;
+    assert.deepEqual([DIGEST, `docker.io/library/mydb@${DIGEST}`].map(nameFor), [`db:1@${DIGEST}`, 'db:1']);
   });
 
   it('runs a Job that may overwrite data only on request', () => {
