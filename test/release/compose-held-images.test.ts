@@ -18,7 +18,7 @@ const COMPOSE = `name: shop
 services:
   db: {image: ${REGISTRY}/db, ${SHOW}, volumes: ['data:/data'], restart: always}
   web: {image: ${REGISTRY}/web, ${SHOW}, healthcheck: {test: 'true'}}
-  own: {image: 'own:1', ${SHOW}, healthcheck: {test: 'true'}}
+  own: {image: 'own:1', pull_policy: never, ${SHOW}, healthcheck: {test: 'true'}}
 volumes: {data: {x-skein: {size: 100m, max_loss: 60s}}}
 `;
 

@@ -310,9 +310,12 @@ export class ContainerStarter {
   ): Promise<Image | undefined> {
     const { pod } = state;
     const latest = !reference.includes('@') && /^[^:]*$|:latest$/.test(reference.split('/').at(-1) ?? '');
+    // Machines that have each built a tag have different images, and `skein up` pins one of them.
+    const avoidsRegistry = policy === 'Never' && reference.includes('@');
     const ensured = this.deps.images.ensure({
       reference,
-      policy: policy ?? (latest ? 'Always' : 'IfNotPresent'),
+      policy: avoidsRegistry ? 'IfNotPresent' : (policy ?? (latest ? 'Always' : 'IfNotPresent')),
+      avoidsRegistry,
       owner: state.uid,
       namespace: pod.metadata.namespace,
       auths: registryAuths(await this.pullSecrets(pod), reference),

@@ -449,6 +449,13 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
     ]);
   });
 
+  it('asks only peers for a digest that it may never pull', async () => {
+    const image = `web@sha256:${'a'.repeat(64)}`;
+    await create({ containers: [container('web', { image, imagePullPolicy: 'Never' })] });
+    assert.match(statusOf().state?.waiting?.message ?? '', /no peer has the image/);
+    assert.deepEqual([created, await runtime.imageStatus(image)], [[], undefined]);
+  });
+
   it('pulls the image of a volume and mounts it read-only', async () => {
     await create({
       hostnameOverride: 'db.example.test',
