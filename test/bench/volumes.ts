@@ -25,7 +25,7 @@ const LOG_BYTES = 16 * 2 ** 20;
 
 /** Names of claims, and `plain`: an emptyDir. */
 type Place = 'volume' | 'busy' | 'plain';
-const CLASS_OF: Readonly<Record<string, string>> = { volume: 'skein-replicated', busy: 'busy' };
+const CLASS_OF: Readonly<Record<string, string>> = { volume: 'skein-async', busy: 'busy' };
 
 const pod = (places: readonly Place[]) => ({
   metadata: { name: 'writer' },
@@ -178,7 +178,7 @@ async function run(context: Context): Promise<Figure[]> {
   await cluster.close();
   context.log('data directories on btrfs');
   const onBtrfs = await measure(context, await openCluster(context, useBtrfs), ['volume', 'plain']);
-  const copied = 'skein-replicated with one copy, sent every 5 s';
+  const copied = 'skein-async with one copy, sent every 5 s';
   const same = 'an emptyDir on the same disk';
   return [
     ...figures(onBtrfs, 'volume', 'data directory on btrfs', `${copied}; ${same}`),

@@ -42,7 +42,8 @@ const STATEFUL_SET = {
     },
     volumeClaimTemplates: [
       {
-        metadata: { name: 'data' },
+        // It fails over by itself, which the checks of `Database` expect.
+        metadata: { name: 'data', annotations: { 'volumes.skein.dev/max-loss-seconds': '60' } },
         spec: {
           storageClassName: 'skein-replicated',
           accessModes: ['ReadWriteOnce'],

@@ -37,7 +37,7 @@ spec:
             { exec: { command: [psql, -h, /tmp, -U, postgres, -c, select 1] }, periodSeconds: 1, timeoutSeconds: 5 }
           volumeMounts: [{ name: data, mountPath: /data }]
   volumeClaimTemplates:
-    - metadata: { name: data }
+    - metadata: { name: data, annotations: { volumes.skein.dev/max-loss-seconds: '60' } }
       spec:
         storageClassName: skein-replicated
         accessModes: [ReadWriteOnce]

@@ -39,7 +39,7 @@ const statefulSet = (app: string, volumes: readonly object[], volumeClaimTemplat
 const claims = CLAIMS.map((name) => ({
   metadata: { name },
   spec: {
-    storageClassName: 'skein-replicated',
+    storageClassName: 'skein-async',
     accessModes: ['ReadWriteOnce'],
     resources: { requests: { storage: `${CLAIM_MIB}Mi` } },
   },

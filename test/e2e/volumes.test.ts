@@ -5,6 +5,7 @@ import { rowsFile } from '../chaos/rows-file.js';
 import { summaryOf, webhookServer } from '../support/alert-servers.js';
 import type { Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
+import { commandLine, MAIN } from './harness/program.js';
 import { giveHarmlessCommands, nodesAreClean, skein, withInit } from './harness/reboots.js';
 import { loudlySkipped, note } from './harness/report.js';
 import { eventually } from '../support/eventually.js';
@@ -234,4 +235,51 @@ describe('a database on a volume with copies', function () {
     assert.notEqual(spec.nodeName, `h${host}`);
     assert.deepEqual(database.broken, []);
   });
+
+  it('loses no row to a cut by default, and fails over only at the command', async () => {
+    await cluster.kubectlMust(1, ['annotate', 'pvc/data-database-0', 'volumes.skein.dev/max-loss-seconds-']);
+    const skeinOn = (host: number, ...args: string[]) =>
+      cluster.lab.exec(host, commandLine(MAIN, ...args, '--data-dir', cluster.lab.dataDir(host)), {
+        timeoutMs: 150_000,
+      });
+    const failOver = (host: number, ...flags: string[]) =>
+      skeinOn(host, 'volume', 'failover', 'data-database-0', ...flags);
+    const cutUntil = async (what: string, has: (other: number) => Promise<boolean>) => {
+      const { host, other } = await place();
+      const [behindMs, sinceMs] = [await database.behindMs(), performance.now()];
+      await cluster.lab.cut(host);
+      await eventually(what, 90_000, () => has(other));
+      return { host, other, behindMs, sinceMs };
+    };
+    for (const host of [1, 2, 3]) await cluster.ready(host);
+    assert.match((await failOver(1, '--yes')).stderr, /which is ready.*nothing was changed/);
+
+    // The copy's node says this only when the Lease has run out.
+    const first = await cutUntil('the copy declines', async (other) => {
+      const { items } = await (await cluster.api(other)).get('/api/v1/namespaces/default/events');
+      return items.some(({ message }: Json) => /may lack the last writes/.test(message));
+    });
+    assert.match((await skeinOn(first.other, 'status')).stdout, /skein volume failover default\/data-database-0/);
+    const asked = await failOver(first.other);
+    assert.match(asked.stderr, new RegExp(`lacks what node h${first.host} wrote after 20[^]*Confirm with --yes`));
+    await cluster.lab.heal(first.host);
+    await eventually('the pod runs again', 90_000, async () => {
+      const { status } = await (await cluster.api(first.other)).get(POD);
+      return status.containerStatuses?.[0]?.ready === true;
+    });
+    await database.settled(60_000);
+    await database.judge(first.sinceMs, false, 0);
+    assert.deepEqual(database.broken, []);
+
+    const second = await cutUntil('the claim waits', async (other) =>
+      /Confirm with --yes/.test((await failOver(other)).stderr),
+    );
+    const { code, stdout, stderr } = await failOver(second.other, '--yes');
+    assert.equal(code, 0, stderr);
+    assert.match(stdout, /default\/data-database-0 failed over to node h\d/);
+    await database.settled(60_000);
+    await database.judge(second.sinceMs, true, second.behindMs);
+    await cluster.lab.heal(second.host);
+    assert.deepEqual(database.broken, []);
+  }).timeout(360_000);
 });

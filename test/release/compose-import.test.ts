@@ -31,7 +31,7 @@ services:
     volumes: ['./uploads:/www', '/cache']
     ports: ['8080:80']
     stop_grace_period: 1s
-volumes: {data: {}}
+volumes: {data: {x-skein: {max_loss: 60s}}}
 `,
   // As with the official image, the rows are in an anonymous volume inside the named one.
   'db/Dockerfile': `FROM postgres:skein

@@ -62,7 +62,10 @@ services:
     environment: [VERSION]
     stop_grace_period: 1s
     depends_on: {migrate-maria: {condition: service_completed_successfully}}
-volumes: {pg: {x-skein: {size: 1g}}, maria: {x-skein: {size: 1g}}, lite: {x-skein: {size: 100m}}}
+volumes:
+  pg: {x-skein: {size: 1g, max_loss: 60s}}
+  maria: {x-skein: {size: 1g, max_loss: 60s}}
+  lite: {x-skein: {size: 100m, max_loss: 60s}}
 `,
   'pg.sh': `set -e
 PATH=$PATH:$(echo /usr/lib/postgresql/*/bin)

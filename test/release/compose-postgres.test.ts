@@ -35,7 +35,7 @@ services:
     deploy: {replicas: 2}
     stop_grace_period: 4s
     depends_on: [api]
-volumes: {data: {x-skein: {size: 1g}}}
+volumes: {data: {x-skein: {size: 1g, max_loss: 60s}}}
 `,
   // Only postgres may write to the volume, which has the owner of the image's directory.
   'start.sh': `set -e

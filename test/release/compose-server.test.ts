@@ -51,7 +51,7 @@ services:
     healthcheck: {test: pg_isready -h postgres, interval: 5s}
     networks: [databases]
 networks: {databases: {name: databases, internal: true}}
-volumes: {data: }
+volumes: {data: {x-skein: {max_loss: 60s}}}
 `,
   'start.sh': `set -e
 PATH=$PATH:$(echo /usr/lib/postgresql/*/bin)

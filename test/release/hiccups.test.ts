@@ -41,7 +41,7 @@ services:
     init: true
     volumes: [./db.sh:/db.sh:ro, 'data:/data']
     healthcheck: {test: touch /data/healthy, interval: 2s, timeout: 5s}
-volumes: {data: {x-skein: {size: 100m}}}
+volumes: {data: {x-skein: {size: 100m, max_loss: 60s}}}
 `,
   // Like a real database, it ends when a write fails.
   'db.sh': 'httpd -p 80 -h /data\nwhile echo >>/data/rows; do sleep 0.1; done\n',

@@ -78,7 +78,7 @@ describe('a starved machine', function () {
     await api.call('POST', '/api/v1/namespaces/default/persistentvolumeclaims', {
       metadata: { name },
       spec: {
-        storageClassName: 'skein-replicated',
+        storageClassName: 'skein-async',
         accessModes: ['ReadWriteOnce'],
         resources: { requests: { storage: '64Mi' } },
       },

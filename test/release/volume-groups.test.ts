@@ -56,7 +56,7 @@ describe('the claims of one pod', function () {
     const volumeMounts = CLAIMS.map((name) => ({ name, mountPath: `/${name}` }));
     const containers = [{ name: 'c', image: 'busybox:skein', command: ['sh', '-c', SCRIPT], volumeMounts }];
     const resources = { requests: { storage: '20Mi' } };
-    const spec = { storageClassName: 'skein-replicated', accessModes: ['ReadWriteOnce'], resources };
+    const spec = { storageClassName: 'skein-async', accessModes: ['ReadWriteOnce'], resources };
     const api = await cluster.api(1);
     await api.call('POST', '/apis/apps/v1/namespaces/default/statefulsets', {
       metadata: { name: 'db' },

@@ -23,7 +23,7 @@ const withLogClaim = (manifest: string) =>
   manifest
     .replace('$run initdb', () => 'rm -rf /wal/pg && install -d -o postgres /wal/pg && $run initdb -X /wal/pg')
     .replace('mountPath: /data }', '$&, { name: wal, mountPath: /wal }') +
-  manifest.slice(manifest.indexOf('    - metadata: { name: data }')).replace('name: data', 'name: wal');
+  manifest.slice(manifest.indexOf('    - metadata: { name: data,')).replace('name: data', 'name: wal');
 
 for (const claims of [1, 2]) {
   describe(`a database with ${claims === 1 ? 'one claim' : 'two claims'} in a cluster of two releases`, function () {

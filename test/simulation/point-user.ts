@@ -54,6 +54,7 @@ export class PointUser {
       world.volumeNames.map((volume) => ({ volume, toMs, orCopy })),
       { atMs, version: '' },
     );
+    world.onRewound(machine);
     world.note('rewound', machine.label);
     if (orCopy) world.note('rewound on a copy');
     if (this.takers.get(toMs) !== machine) world.note('rewound to a point of another writer');

@@ -232,9 +232,13 @@ describe('the record of a group of volumes', function () {
       const last = a.image.volume as Content;
       world.shunned = 'b';
       bootWith(a, old);
+      // Nothing proves that the disk had no later write.
+      const waits = failover === 'manual';
+      if (waits) await until('the claim says so', () => world.tally.has('VolumeDataOutdated'));
+      if (waits) assert.ok(!world.writer && world.failOver());
       await until('the pod runs', () => world.writer === a);
       assert.ok(includes(a.image.volume, last));
-      assert.deepEqual([world.tally.get('VolumeRolledBack'), world.tally.get('VolumeDataOutdated')], [2, undefined]);
+      assert.deepEqual([world.tally.get('VolumeRolledBack'), world.tally.has('VolumeDataOutdated')], [2, waits]);
     });
   }
 

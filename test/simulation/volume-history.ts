@@ -194,6 +194,7 @@ class History {
       this.changedMs = clock.monotonicMs();
       this.faults[kind]?.(machine);
       await this.observe(machine, kind);
+      if (world.lossy && random.int(3) === 0 && world.failOver()) await this.observe(machine, 'failover command');
     }
     if (world.problems.length === 0) await this.recover();
   }
@@ -267,6 +268,7 @@ class History {
       }
       if (world.writer || !hadLoss) continue;
       world.note('administrator');
+      if (world.lossy && round > 1 && round < 5 && world.failOver()) continue;
       if (round > 1) this.giveUp();
       world.deletePod();
     }
@@ -348,6 +350,12 @@ class History {
 }
 
 export const runVolumeHistory = (seed: number, isTraced = false): Promise<World> => run(new World(seed, isTraced));
+
+/** Volumes of the default class. In some groups, one member accepts a loss. */
+export function runLosslessHistory(seed: number, isTraced = false): Promise<World> {
+  const lossy = [['wal'], ['base'], []][seed % 3];
+  return run(Object.assign(new World(seed, isTraced), { lossy, worker: ['a', 'b'][seed % 10] }));
+}
 
 export const runSlowHistory = (seed: number, isTraced = false): Promise<World> =>
   run(Object.assign(new World(seed, isTraced), { isCheap: true }));

@@ -9,6 +9,8 @@ import { commonCopies, COPIES, SKEIN_DRIVER } from '../../src/api/storage/claims
 import { copyStateOf, lastHolderOf } from '../../src/api/storage/current-copies.js';
 import { reportsOf } from '../../src/api/storage/holder-reports.js';
 import { linksOf, recordNameOf } from '../../src/api/storage/lease-notes.js';
+import { MAX_LOSS } from '../../src/api/storage/max-loss.js';
+import { failoverPatch, pendingFailovers } from '../../src/api/storage/pending-failovers.js';
 import type { Lease } from '../../src/api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../src/api/types/core-v1.js';
 import { KUBELET_LABEL } from '../../src/api/skein/node-kinds.js';
@@ -19,6 +21,7 @@ import { seededRandom } from '../../src/base/random.js';
 import {
   finalSnapshotOf,
   INSTANCE,
+  LEASE_NAMESPACE,
   leaseNameOf,
   stateOf,
   VOLUME_RENEW_MS,
@@ -69,6 +72,8 @@ export class World implements VolumeWorld {
   worker: string | undefined;
   notReadyMs = NOT_READY_MS;
   isManual = false;
+  /** The volumes whose class accepts a loss. All, unless given. */
+  lossy: readonly string[] | undefined;
   /** An automatic failover loses at most this many writes. The pod makes one a second. */
   maxLostWrites = 60;
   /** Links and disks become slow at times. */
@@ -94,6 +99,9 @@ export class World implements VolumeWorld {
   private readonly leaving = new Map<VolumeMachine, { readonly sinceMs: number; readonly stopsMs: number }>();
   /** The pod's last write. */
   private newest: Content | undefined;
+  private acknowledged: { readonly content: Content; readonly on: VolumeMachine } | undefined;
+  /** The `renewTime`s of the records whose loss a user has accepted. */
+  private readonly accepted = new Set<string | undefined>();
   private takenOverBy: string | undefined;
   private readonly lastLeases = new Map<string | undefined, Lease>();
   private lastStarted: VolumeMachine | undefined;
@@ -115,11 +123,16 @@ export class World implements VolumeWorld {
     this.volumeNames = volumeNames;
     this.isManual = failover === 'manual';
     for (const name of volumeNames) {
+      const loss = (this.lossy ?? volumeNames).includes(name) && { [MAX_LOSS]: '60' };
       this.api.seed(PERSISTENTVOLUMES, {
         metadata: { name, annotations: { [COPIES]: 'a' }, finalizers: ['kubernetes.io/pv-protection'] },
         spec: {
           claimRef: { namespace: 'default', name },
-          csi: { driver: SKEIN_DRIVER, volumeHandle: name, volumeAttributes: { copies: String(copies), failover } },
+          csi: {
+            driver: SKEIN_DRIVER,
+            volumeHandle: name,
+            volumeAttributes: { copies: String(copies), failover, ...loss },
+          },
         },
       });
     }
@@ -286,6 +299,7 @@ export class World implements VolumeWorld {
     for (const [machine, { stopsMs }] of this.leaving) machine.wantsPod &&= nowMs < stopsMs;
     for (const machine of this.machines) machine.tick();
     this.newest = this.writer?.image.volume ?? this.newest;
+    if (this.writer?.image.volume) this.acknowledged = { content: this.writer.image.volume, on: this.writer };
     this.checkWriters();
   }
 
@@ -315,6 +329,18 @@ export class World implements VolumeWorld {
     });
     this.trace(`pod on ${nodeName}`);
     return nodeName;
+  }
+
+  /** What `skein volume failover` does. Returns whether it found something to do. */
+  failOver(): boolean {
+    const { api } = this;
+    const all = { volumes: api.all(PERSISTENTVOLUMES), leases: api.all(LEASES), nodes: api.all(NODES) };
+    const pending = this.isQuorate ? pendingFailovers(all).filter(({ isUnfenced }) => !isUnfenced) : [];
+    for (const one of pending) {
+      this.accepted.add(one.record.spec?.renewTime);
+      void api.patch(LEASES, LEASE_NAMESPACE, one.record.metadata.name, 'merge', failoverPatch(one));
+    }
+    return pending.length > 0;
   }
 
   deletePod(): void {
@@ -363,6 +389,7 @@ export class World implements VolumeWorld {
     const isTakeOver = before && lastHolderOf(before) !== machine.name;
     if (isTakeOver && before.spec?.holderIdentity) this.checkGrace(machine);
     if (name !== SIM_VOLUME) return;
+    this.excuseLoss(machine, before, lease);
     const { volume } = machine.image;
     if (!holder) {
       this.promises = this.promises.filter((one) => one.onlyOn !== machine.name || includes(volume, one.content));
@@ -378,6 +405,26 @@ export class World implements VolumeWorld {
     const old = this.arrivals.findLast((one) => isOld(one) && includes(volume, one.content));
     if (old && machine.canWrite) this.promise({ content: old.content, why: 'was copied long ago' });
     if (old) this.arrivals = this.arrivals.filter((one) => !isOld(one));
+  }
+
+  private excuseLoss(machine: VolumeMachine, before: Lease | undefined, lease: Lease): void {
+    const { acknowledged } = this;
+    const isTakeOver = lastHolderOf(before) !== machine.name;
+    if (isTakeOver && before && this.accepted.has(before.spec?.renewTime)) {
+      this.note('accepted failover', machine.label);
+      this.isForced = true;
+    } else if (stateOf(lease) !== 'given-up') {
+      // No protocol can tell a disk that was set back to after its last snapshot.
+      const hasLostOwn = acknowledged?.on.name === machine.name && !machine.image.has(acknowledged.content);
+      const isKnown = [before, lease].some((one) => stateOf(one) === 'rolled-back');
+      if (isTakeOver || !hasLostOwn || isKnown || includes(machine.image.volume, acknowledged.content)) return;
+    }
+    this.acknowledged = undefined;
+  }
+
+  /** A user was told that the rewind is done. */
+  onRewound({ image, name }: VolumeMachine): void {
+    if (image.volume) this.promise({ content: image.volume, why: 'was a rewind', onlyOn: name });
   }
 
   private checkGrace({ label }: VolumeMachine): void {
@@ -423,6 +470,9 @@ export class World implements VolumeWorld {
         this.fail(`${label} started with volumes of different instants: ${[...instants].join(' and ')}`);
     }
     this.checkWriters();
+    const { acknowledged, lossy, volumeNames } = this;
+    if (lossy && lossy.length < volumeNames.length && acknowledged && !includes(content, acknowledged.content))
+      this.fail(`${label} started without the acknowledged write ${acknowledged.content.label}`);
     for (const { content: due, why, onlyOn } of this.promises) {
       if (!includes(content, due) && !this.isForced && onlyOn !== name)
         this.fail(

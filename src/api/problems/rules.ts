@@ -13,6 +13,7 @@ import {
   unsavedProblems,
 } from './data.js';
 import { eventProblems } from './events.js';
+import { failoverProblems } from './failovers.js';
 import { isolationProblems, releaseProblems } from './fleet.js';
 import { gitProblems } from './git.js';
 import { machineProblems } from './machines.js';
@@ -33,6 +34,7 @@ export function allRules(local: Rule = () => []): Rule {
     salvage: salvageProblems,
     setAside: setAsideProblems,
     events: eventProblems,
+    failovers: failoverProblems,
     copies: copyProblems,
     workloads: workloadProblems,
     git: gitProblems,

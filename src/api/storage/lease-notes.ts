@@ -22,6 +22,22 @@ export const STOPPED_AT = 'volumes.skein.dev/stopped-at';
 export const LEFT_BEHIND = 'volumes.skein.dev/left-behind';
 /** Set by the user to name the node whose data is no longer waited for. */
 export const GIVE_UP = 'volumes.skein.dev/give-up';
+/**
+ * `<renewTime> <nodes>`: a user lets the copy on one of these nodes take over, whatever it lacks. It counts only beside
+ * that `renewTime`, so it ends when the writer is back, and never applies to a later loss.
+ */
+export const LOSS_ACCEPTED = 'volumes.skein.dev/loss-accepted';
+/**
+ * The holder does not stop when it cannot renew, so no other node may take the volume. The value replaces
+ * the least snapshot, which then names a snapshot that no machine has, so that older releases do not take over
+ * either.
+ */
+export const UNFENCED = 'volumes.skein.dev/unfenced';
+/**
+ * There were writes that the final snapshot lacks. The value is `rolled-back` if the last holder's disk has lost
+ * them, and `true` if its pool has failed.
+ */
+export const INCOMPLETE = 'volumes.skein.dev/incomplete';
 
 /** An empty value removes a note. */
 export type LeaseNotes = Partial<
@@ -95,6 +111,18 @@ export function copiedAtOf(lease: Noted): ReadonlyMap<string, number> {
 }
 
 export const isUnchanged = (lease: Noted): boolean => lease?.metadata.annotations?.[UNCHANGED] === 'true';
+
+/** The nodes of {@link LOSS_ACCEPTED}. */
+export function acceptedCopiesOf(lease: Noted): string[] {
+  const [time = '', nodes = ''] = lease?.metadata.annotations?.[LOSS_ACCEPTED]?.split(' ', 2) ?? [];
+  return Date.parse(time) === Date.parse(lease?.spec?.renewTime ?? '') ? nodes.split(',').filter(Boolean) : [];
+}
+
+/** Whether its last holder may have acknowledged writes after its last snapshot. */
+export function mayLackWrites(lease: Noted): boolean {
+  const notes = lease?.metadata.annotations ?? {};
+  return (Boolean(lease?.spec?.holderIdentity) || notes[INCOMPLETE] !== undefined) && notes[STOPPED_AT] === undefined;
+}
 
 export const copiedAtText = (times: Iterable<readonly [string, number]>): string =>
   [...times].map(([node, ms]) => `${node}=${rfc3339(ms)}`).join();

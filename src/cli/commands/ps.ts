@@ -1,6 +1,6 @@
 /** `skein ps`: the containers of a Compose project. */
 import { Option, type Command } from 'commander';
-import { recentFailovers } from '../../api/storage/failovers.js';
+import { lostWriters, recentFailovers } from '../../api/storage/failovers.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { objectName } from '../../compose/translate/names.js';
 import { containerRows, STATES, type ContainerRow } from '../compose/operations/containers.js';
@@ -60,6 +60,6 @@ async function ps(services: readonly string[], flags: Flags, context: CliContext
     .filter(({ State }) => flags.status?.includes(State) ?? (flags.all || State !== 'exited'));
   context.stdout.write(textOf(rows, flags));
   const claims = objects.filter(({ kind }) => kind === 'PersistentVolumeClaim') as PersistentVolumeClaim[];
-  for (const text of recentFailovers(claims, context.clock.nowMs()))
+  for (const text of [...lostWriters(claims), ...recentFailovers(claims, context.clock.nowMs())])
     context.stderr.write(`Warning: ${printable(text)}\n`);
 }

@@ -21,6 +21,7 @@ import type { CliContext } from '../context.js';
 import { CliError, systemText } from '../failure.js';
 import { moved, movesOf, standIn } from '../moved-volumes.js';
 import { printable } from '../printers/printable.js';
+import { configureFailover } from '../volume-failover.js';
 import { configureList } from '../volume-list.js';
 import { configurePoints } from '../volume-points.js';
 import { configureTrash } from '../volume-trash.js';
@@ -61,6 +62,7 @@ export function configure(command: Command, context: CliContext): void {
       if (archives.length === 0) throw new CliError(`${source} holds no files of claims`);
       await loadVolumes(client, archives, moves, context);
     });
+  configureFailover(command.command('failover'), context);
   configurePoints(command.command('points'), context);
   configureTrash(command.command('trash'), context);
 }

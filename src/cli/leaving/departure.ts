@@ -8,9 +8,13 @@ import { isUpstreamKubelet } from '../../api/skein/node-kinds.js';
 import { isReady } from '../../api/readiness.js';
 import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
 import { claimNamesOf, isCopiedSlowly } from '../../api/storage/claims.js';
+import { lastHolderOf, ownerLeaseOf } from '../../api/storage/current-copies.js';
+import { acceptedCopiesOf } from '../../api/storage/lease-notes.js';
+import { acceptancePatch, otherHomesOf } from '../../api/storage/pending-failovers.js';
 import { VOLUMESNAPSHOTCONTENTS } from '../../api/storage/snapshots.js';
 import { isTrashRecord, TRASH_PATH } from '../../api/storage/trash.js';
 import type { PersistentVolume } from '../../api/types/core-v1.js';
+import { groupBy } from '../../base/group-by.js';
 import type { Client } from '../../client/client.js';
 import type { HttpClient } from '../../client/http-client.js';
 import { hasEnded, podsOn, unlessGone } from './drain.js';
@@ -55,7 +59,8 @@ export async function readCluster(client: Client, node: string): Promise<Cluster
     if (!isNotFound(error)) throw error;
   });
   const pods = await podsOn(client, node);
-  return { leases, volumes, nodes, pods, snapshots: snapshots?.items ?? [] };
+  const claims = (await client.list(PERSISTENTVOLUMECLAIMS)).items;
+  return { leases, volumes, claims, nodes, pods, snapshots: snapshots?.items ?? [] };
 }
 
 export function obstacleOf(cluster: ClusterVolumes, node: string, status: ClusterStatus, flags: LeavingFlags) {
@@ -83,6 +88,20 @@ export class Departure {
       throw new CliError('nothing was changed. Save or delete that data first, or add --allow-data-loss');
     if (moving.length > 0)
       stderr.write(`These volumes move to other nodes first:\n${listed(moving.map(describeVolume))}`);
+  }
+
+  /** Lets copies take over the volumes whose loss was announced. The node must have left the cluster. */
+  async acceptLosses(client: Client, { volumes, leases }: ClusterVolumes, node: string): Promise<boolean> {
+    const leaseNamed = new Map(leases.map((lease) => [lease.metadata.name, lease]));
+    const named = volumes.filter((one) => this.plan.losses.some((loss) => loss.startsWith(`${describeVolume(one)}:`)));
+    let isWritten = false;
+    for (const [record, group] of groupBy(named, (one) => ownerLeaseOf(one.metadata.name, leaseNamed))) {
+      const copies = otherHomesOf(group, node);
+      if (!record || lastHolderOf(record) !== node || acceptedCopiesOf(record).length > 0 || !copies[0]) continue;
+      await client.patch(LEASES, 'kube-system', record.metadata.name ?? '', 'merge', acceptancePatch(record, copies));
+      isWritten = true;
+    }
+    return isWritten;
   }
 
   /** Resolves once other nodes have all data that was not announced as lost, with the node if this call cordoned it. */

@@ -4,10 +4,11 @@ import { mayEverRunOn } from '../../api/placement/node-rules.js';
 import { isReady } from '../../api/readiness.js';
 import { annotationOf, claimNamesOf, COPIES, nodesOfVolume, SKEIN_DRIVER } from '../../api/storage/claims.js';
 import { copyStateOf, ownerLeaseOf } from '../../api/storage/current-copies.js';
-import { writesSince } from '../../api/storage/lease-notes.js';
+import { mayLackWrites, writesSince } from '../../api/storage/lease-notes.js';
+import { claimSourceOf, maxLossSecondsOf } from '../../api/storage/max-loss.js';
 import type { VolumeSnapshotContent } from '../../api/storage/snapshots.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
-import type { Node, PersistentVolume, Pod } from '../../api/types/core-v1.js';
+import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
 import { takesVolumeCopies } from '../../api/workers/nodes.js';
 import type { StoredVolumes } from './stored-volumes.js';
 
@@ -17,6 +18,7 @@ export interface ClusterVolumes {
   /** The Leases in kube-system. */
   readonly leases: readonly Lease[];
   readonly snapshots: readonly VolumeSnapshotContent[];
+  readonly claims?: readonly PersistentVolumeClaim[];
   /** The pods of the node that leaves. */
   readonly pods?: readonly Pod[];
 }
@@ -34,7 +36,7 @@ export interface DeparturePlan {
   readonly moving: readonly PersistentVolume[];
   /** One sentence for each loss. */
   readonly losses: readonly string[];
-  /** What needs no consent, such as the writes that any failover leaves behind. */
+  /** What needs no consent, such as the writes whose loss a volume's owner has accepted. */
   readonly warnings?: readonly string[];
 }
 
@@ -49,14 +51,17 @@ export function planDeparture(cluster: ClusterVolumes, { node, obstacle, isErase
   const hasRefuge = others.some((one) => takesVolumeCopies(one) && !one.spec?.unschedulable);
   const isRunning = isReady(cluster.nodes.find(({ metadata }) => metadata.name === node));
   const leases = new Map(cluster.leases.map((lease) => [lease.metadata.name, lease]));
+  const claims = claimSourceOf(cluster.claims ?? []);
   const moving: PersistentVolume[] = [];
   const losses: string[] = [];
   const warnings: string[] = [];
   for (const volume of cluster.volumes) {
-    const state = copyStateOf(volume, ownerLeaseOf(volume.metadata.name, leases), (one) => ready.has(one));
+    const lease = ownerLeaseOf(volume.metadata.name, leases);
+    const state = copyStateOf(volume, lease, (one) => ready.has(one));
     if (!state || (state.writer !== node && !nodesOfVolume(volume).includes(node))) continue;
     const lose = (why: string) => losses.push(`${describeVolume(volume)}: ${why}`);
     const hasCopy = state.current.length > 0;
+    const needsConsent = mayLackWrites(lease) && maxLossSecondsOf(volume, claims) === 0;
     if (!state.isReplicated) lose('it is not replicated');
     else if (state.writer !== node) {
       const fault = state.reports.get(state.writer)?.fault;
@@ -65,10 +70,10 @@ export function planDeparture(cluster: ClusterVolumes, { node, obstacle, isErase
       else if (fault) lose(`node ${state.writer} wrote it last and reports the fault ${fault}`);
       else if (obstacle === undefined) moving.push(volume);
       else lose(`node ${state.writer} has not fetched it yet, and ${obstacle}`);
-    } else if (hasCopy && !state.isHeld) continue;
-    else if (hasCopy && !isRunning && !isErased) {
+    } else if (hasCopy && !state.isHeld && !needsConsent) continue;
+    else if (hasCopy && (!state.isHeld || (!isRunning && !isErased))) {
       for (const copy of state.current)
-        warnings.push(
+        (needsConsent ? losses : warnings).push(
           `${describeVolume(volume)}: its copy on ${copy} lacks ${writesSince(node, state.copiedAtMs.get(copy), state.isIdle)}. That is lost unless the disk of ${node} is kept`,
         );
     } else if (obstacle !== undefined)

@@ -2,7 +2,10 @@
 import { keyOf } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
 import { nodesOfVolume, writeLeaseName } from '../../api/storage/claims.js';
-import { copyStateOf } from '../../api/storage/current-copies.js';
+import { copyStateOf, ownerLeaseOf } from '../../api/storage/current-copies.js';
+import { acceptedCopiesOf, mayLackWrites } from '../../api/storage/lease-notes.js';
+import { claimSourceOf, maxLossSecondsOf } from '../../api/storage/max-loss.js';
+import { failoverCommand } from '../../api/storage/pending-failovers.js';
 import { takesVolumeCopies } from '../../api/workers/nodes.js';
 import type { ClusterStatus } from '../commands/status.js';
 import { describeVolume, type ClusterVolumes } from './plan.js';
@@ -51,14 +54,22 @@ export function remainsOf(cluster: ClusterVolumes, node: string, affected: reado
   const refuges = others.filter((one) => isReady(one) && takesVolumeCopies(one) && !one.spec?.unschedulable);
   const leases = new Map(cluster.leases.map((lease) => [lease.metadata.name, lease]));
   const waits = (cluster.pods ?? []).map((pod) => `pod ${keyOf(pod)} to be deleted`);
+  const claims = claimSourceOf(cluster.claims ?? []);
   const warnings: string[] = [];
   for (const volume of cluster.volumes.filter(({ metadata }) => affected.includes(metadata.name))) {
     const state = copyStateOf(volume, leases.get(writeLeaseName(volume.metadata.name)), (one) => ready.has(one));
     if (!state) continue;
     const what = describeVolume(volume);
+    const record = ownerLeaseOf(volume.metadata.name, leases);
+    const needsConsent =
+      mayLackWrites(record) && acceptedCopiesOf(record).length === 0 && maxLossSecondsOf(volume, claims) === 0;
     if (state.writer === node && nodesOfVolume(volume).every((home) => home === node))
       warnings.push(
         `${what} is on no machine now. Its pods wait until you restore it from a backup or delete the claim`,
+      );
+    else if (state.writer === node && needsConsent && state.current.length > 0)
+      warnings.push(
+        `${what} waits, because its copy lacks the last writes. To go on without them, run \`${failoverCommand(volume)}\``,
       );
     else if (state.writer === node && state.current.length > 0) waits.push(`a copy to take over ${what}`);
     else if (state.writer === node) warnings.push(`${what} has only copies that are outdated or not ready`);

@@ -53,8 +53,8 @@ export async function removeMachine(
   const isListed = isMember || uid !== undefined;
   if (!isListed && affected.length === 0 && !before.pods?.length) return deps.revoke();
 
-  if (isListed) {
-    const departure = await deps.departure(node, status);
+  const departure = isListed ? await deps.departure(node, status) : undefined;
+  if (departure) {
     departure.announce();
     for (const text of leftPaths(await podsOn(client, node))) context.stderr.write(`Warning: ${printable(text)}\n`);
     let cordoned = await departure.moveVolumes();
@@ -75,7 +75,7 @@ export async function removeMachine(
   try {
     if (uid !== undefined) await deleteNode(client, node, uid, context);
     if (!isMember) context.stdout.write(`node "${node}" removed\n`);
-    await awaitRemains(deps, node, affected, timeoutOf(flags), context);
+    await awaitRemains({ ...deps, departure }, node, affected, timeoutOf(flags), context);
   } catch (error) {
     const advice = `To finish the removal, run \`skein peer remove ${node}\` on a peer that stays`;
     throw new CliError(`${systemText(error)}\n${advice}`, 1, { cause: error });
@@ -97,7 +97,7 @@ async function deleteNode(client: Client, node: string, uid: string, context: Cl
 }
 
 async function awaitRemains(
-  { client, status }: RemovalDeps,
+  { client, status, departure }: Omit<RemovalDeps, 'departure'> & { readonly departure: Departure | undefined },
   node: string,
   affected: readonly string[],
   timeoutMs: number,
@@ -118,6 +118,7 @@ async function awaitRemains(
       const options = { gracePeriodSeconds: 0, preconditions: { uid: metadata.uid } };
       await client.delete(PODS, metadata.namespace, metadata.name, options).catch(unlessGone);
     }
+    if (await departure?.acceptLosses(client, cluster, node)) return ['the copies to take over'];
     const remains = remainsOf(cluster, node, affected);
     warnings = remains.warnings;
     return remains.waits;

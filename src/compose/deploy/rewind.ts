@@ -132,7 +132,7 @@ export async function rewindVolumes(session: Session, record: RewindRecord): Pro
   for (const { claim, toMs } of targets) report.progress(`volume ${printable(claim)}: rewound to ${pointText(toMs)}\n`);
   for (const claim of uncopied)
     report.warning(
-      `Warning about data: until the copy of ${printable(claim)} has followed, a failover undoes the rewind\n`,
+      `Warning: until the copy of ${printable(claim)} has followed, the rewound data is on one machine only\n`,
     );
   return rewound;
 }

@@ -316,6 +316,7 @@ function lazyImporter(known: PoolParts, { leases, replicator }: ReplicatedVolume
     importer ??= new loaded.Importer({
       ...known,
       holds: (volume) => leases.holding().has(volume),
+      outdateCopies: (volume) => replicator.outdateCopies(volume),
       copyNow: (volume) => replicator.copyNow(volume),
     });
     return importer.run(...args);

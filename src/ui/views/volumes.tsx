@@ -15,6 +15,7 @@ import { Backups } from '../parts/backups.js';
 import { withLocalTimes } from '../model/time.js';
 import { Detail, Missing } from '../parts/detail.js';
 import { Events } from '../parts/events.js';
+import { FailoverButton } from '../parts/failover.js';
 import { Failure } from '../parts/failure.js';
 import { ObjectPast } from '../parts/history.js';
 import { ListPage, useFilter } from '../parts/list-page.js';
@@ -154,9 +155,14 @@ export function VolumePage({ namespace, name }: { readonly namespace: string; re
       {pod}
     </a>
   ));
-  const manifest = <a href={objectHref('', 'v1', CLAIMS.resource, namespace, name)}>Manifest</a>;
+  const actions = (
+    <>
+      <FailoverButton volume={row.volume} />
+      <a href={objectHref('', 'v1', CLAIMS.resource, namespace, name)}>Manifest</a>
+    </>
+  );
   return (
-    <Detail up={up} name={name} state={{ text: row.state, tone: row.tone }} actions={manifest}>
+    <Detail up={up} name={name} state={{ text: row.state, tone: row.tone }} actions={actions}>
       <Problems items={problems} bare />
       <Facts
         of={[

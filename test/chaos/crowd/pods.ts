@@ -7,7 +7,7 @@ import type { Json } from '../../e2e/harness/api.js';
 import type { Hog } from './hogs.js';
 
 /** The StatefulSets that never sync, with their storage classes. */
-export const WRITERS = { replicated: 'skein-replicated', local: 'skein-local' } as const;
+export const WRITERS = { replicated: 'skein-async', local: 'skein-local' } as const;
 export type Writer = keyof typeof WRITERS;
 
 export const RECORD_BYTES = 16_384;

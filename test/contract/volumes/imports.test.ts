@@ -55,6 +55,7 @@ const quiet = () => undefined;
   let pool: MachinePool;
   let server: Server;
   /** The importer's timers, which a test may fire early. */
+  const outdated: string[] = [];
   const timers = new Set<() => void>();
   const clock: Clock = Object.assign(Object.create(systemClock), {
     timer: (_: number, fire: () => void) => (timers.add(fire), () => void timers.delete(fire)),
@@ -69,6 +70,7 @@ const quiet = () => undefined;
       clock,
       command: systemCommand,
       holds: () => replication.holds,
+      outdateCopies: async (volume) => void outdated.push(volume),
       copyNow: () => () => replication.states.shift() ?? 'pending',
     });
     server = createServer().on('upgrade', (request, socket, head) => {
@@ -250,6 +252,7 @@ const quiet = () => undefined;
     const { name } = await claimOf();
     replication.states = ['pending', 'copied'];
     assert.deepEqual(await ask({ action: 'replicate', claim: name }), { state: 'copied' });
+    assert.equal(outdated.length, 1);
     const onProgress = () => void (replication.holds = false);
     await assert.rejects(ask({ action: 'replicate', claim: name }, { onProgress }), /has lost the volume/);
     await assert.rejects(ask({ action: 'digest', claim: name }), /is not written on this machine/);

@@ -34,7 +34,11 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       spec: {
         claimRef: { namespace: 'shop', name: 'data', uid },
         capacity: { storage: String(sizeBytes) },
-        csi: { driver: SKEIN_DRIVER, volumeHandle: 'data', volumeAttributes: isReplicated ? { copies: '1' } : {} },
+        csi: {
+          driver: SKEIN_DRIVER,
+          volumeHandle: 'data',
+          volumeAttributes: isReplicated ? { copies: '1', maxLossSeconds: '60' } : {},
+        },
         ...(!isReplicated && { nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions }] } } }),
       },
     });

@@ -72,7 +72,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       spec: {
         ...refersTo('claim'),
         capacity: { storage: '10Mi' },
-        csi: { driver: SKEIN_DRIVER, volumeHandle: 'data', volumeAttributes: { copies: '1' } },
+        csi: { driver: SKEIN_DRIVER, volumeHandle: 'data', volumeAttributes: { copies: '1', maxLossSeconds: '60' } },
       },
     });
     [a, b] = [await site.add('a'), await site.add('b')];
@@ -104,7 +104,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
   });
 
   async function inUseWithWal(): Promise<void> {
-    const csi = { driver: SKEIN_DRIVER, volumeHandle: 'wal', volumeAttributes: { copies: '1' } };
+    const csi = { driver: SKEIN_DRIVER, volumeHandle: 'wal', volumeAttributes: { copies: '1', maxLossSeconds: '60' } };
     site.client.seed(PERSISTENTVOLUMES, {
       metadata: { name: 'wal', annotations: { [COPIES]: 'a' } },
       spec: { ...refersTo('wal'), capacity: { storage: '10Mi' }, csi },

@@ -26,13 +26,17 @@ export const machines: Suite = {
     {
       when: 'one of two machines is off',
       provoke: inTurn(
-        `kubectl cordon h1\n${claim('skein-replicated')}${app(WRITER, ON_CLAIM, {}, 'StatefulSet')}
+        `kubectl cordon h1\n${claim('skein-async')}${app(WRITER, ON_CLAIM, {}, 'StatefulSet')}
         kubectl rollout status statefulset/app; kubectl uncordon h1; ${COPIED}`,
         switchOff(2),
       ),
       expect: {
         MajorityLost: [/1 of 2 registered peers; it lacks h2/, /Bring the missing machines back/],
         NodeDown: [/h2 does not answer/, /Bring it back/],
+        VolumeAwaitsFailover: [
+          /h2 is not ready, and the copy on h1 lacks/,
+          /Bring node h2 back.*peer remove --force h2/,
+        ],
       },
       fix: switchOn(2),
     },

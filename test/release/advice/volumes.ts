@@ -79,7 +79,7 @@ export const volumes: Suite = {
     {
       when: 'a bit flips in the copy of a volume',
       provoke: inTurn(
-        `kubectl cordon h1\n${claim('skein-replicated')}${app(WRITER, ON_CLAIM, {}, 'StatefulSet')}
+        `kubectl cordon h1\n${claim('skein-async')}${app(WRITER, ON_CLAIM, {}, 'StatefulSet')}
         kubectl rollout status statefulset/app; kubectl uncordon h1`,
         write('rows'),
         `sync -f ${VOLUMES}/btrfs`,

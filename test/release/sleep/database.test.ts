@@ -21,7 +21,7 @@ describe('a sleeping PostgreSQL', function () {
     await first.write(
       notesProject('local', 8001, { volume: 'storage_class: skein-local', placement: 'node.hostname==h1' }),
     );
-    await second.write(notesProject('replicated', 8002, { placement: 'node.hostname!=h1' }));
+    await second.write(notesProject('replicated', 8002, { volume: 'max_loss: 60s', placement: 'node.hostname!=h1' }));
     await Promise.all([first.must('up'), second.must('up')]);
     for (const port of [8001, 8002]) assert.equal(await until('the site answers', () => addRow(port)), 1);
   });

@@ -18,6 +18,7 @@ import { ManualClock } from '../../simulator/manual-clock.js';
 import { MemoryClient } from '../../simulator/memory-client.js';
 import { HOLDERS } from '../../../src/api/storage/holder-reports.js';
 import { COPIED_AT } from '../../../src/api/storage/lease-notes.js';
+import { MAX_LOSS_ANNOTATION } from '../../../src/api/storage/max-loss.js';
 import { stored } from '../../support/stored.js';
 
 const node = (name: string, isReady = true): Node => ({
@@ -30,6 +31,10 @@ const replicated = (homes: string, behind?: string) =>
     metadata: { name: 'v', annotations: { [COPIES]: homes, ...(behind ? { [BEHIND]: behind } : {}) } },
     spec: SPEC,
   });
+const lossy = (homes: string) => {
+  const { metadata, ...rest } = replicated(homes);
+  return { ...rest, metadata: { ...metadata, annotations: { ...metadata.annotations, [MAX_LOSS_ANNOTATION]: '60' } } };
+};
 const local = (home: string): Stored<PersistentVolume> => {
   const matchExpressions = [{ key: 'kubernetes.io/hostname', operator: 'In' as const, values: [home] }];
   return stored<PersistentVolume>({
@@ -72,6 +77,12 @@ describe('a machine that leaves', () => {
       'a dead writer that is only removed',
       clusterOf(replicated('a,b'), lease('a'), onlyB),
       { ...away, isErased: false },
+      /its copy on b lacks what node a wrote/,
+    ],
+    [
+      'a dead writer that is only removed, if a loss was chosen',
+      clusterOf(lossy('a,b'), lease('a'), onlyB),
+      { ...away, isErased: false },
       'safe',
     ],
     [
@@ -104,7 +115,7 @@ describe('a machine that leaves', () => {
       ...lease('a'),
       metadata: { name: writeLeaseName('v'), annotations: { [COPIED_AT]: 'b=2026-01-01T00:00:00Z' } },
     };
-    const { warnings } = planDeparture(clusterOf(replicated('a,b'), held, onlyB), {
+    const { warnings } = planDeparture(clusterOf(lossy('a,b'), held, onlyB), {
       node: 'a',
       ...away,
       isErased: false,

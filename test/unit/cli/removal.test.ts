@@ -3,6 +3,7 @@ import { Readable } from 'node:stream';
 import { ApiError } from '../../../src/api/errors.js';
 import { LEASES, NODES, PERSISTENTVOLUMES, PODS } from '../../../src/api/resource.js';
 import { COPIES, SKEIN_DRIVER, writeLeaseName } from '../../../src/api/storage/claims.js';
+import { acceptedCopiesOf } from '../../../src/api/storage/lease-notes.js';
 import { seededRandom } from '../../../src/base/random.js';
 import type { ClusterStatus } from '../../../src/cli/commands/status.js';
 import { Departure, readCluster } from '../../../src/cli/leaving/departure.js';
@@ -57,7 +58,7 @@ function stage({ isUp = true, members = ['a', 'b', 'c'] } = {}) {
   const addVolume = (homes: string) => {
     const spec = { csi: { driver: SKEIN_DRIVER, volumeHandle: 'v' }, claimRef: { namespace: 'ns', name: 'data' } };
     client.seed(PERSISTENTVOLUMES, { metadata: { name: 'v', annotations: { [COPIES]: homes } }, spec });
-    client.seed(LEASES, { metadata: lease, spec: { holderIdentity: 'a' } });
+    client.seed(LEASES, { metadata: lease, spec: { holderIdentity: 'a', renewTime: '2026-01-01T00:00:00.000000Z' } });
   };
   const moveVolume = async (holderIdentity: string, homes: string) => {
     await client.patch(LEASES, lease.namespace, lease.name, 'merge', { spec: { holderIdentity } });
@@ -95,15 +96,28 @@ describe('the removal of a machine', () => {
   });
 
   it('waits until a volume of a dead one has a new writer and a new copy', async () => {
-    const { state, run, addVolume, moveVolume, node } = stage({ isUp: false });
+    const { client, state, run, addVolume, moveVolume, node } = stage({ isUp: false });
     addVolume('a,b');
     await run();
+    assert.match(state.outcome, /--allow-data-loss/);
+    assert.deepEqual(acceptedCopiesOf(client.all(LEASES)[0]), []);
+    await run({ allowDataLoss: true });
+    assert.deepEqual(acceptedCopiesOf(client.all(LEASES)[0]), ['b']);
     assert.equal(node(), undefined);
     await moveVolume('b', 'b');
     assert.equal(state.outcome, 'running');
     await moveVolume('b', 'b,c');
     assert.equal(state.outcome, 'done');
     assert.match(state.output, /waiting for a copy to take over volume v.*\nwaiting for a new copy of volume v/);
+  });
+
+  it('accepts no loss that it has not named, if the Node is gone already', async () => {
+    const { client, state, run, addVolume } = stage({ isUp: false, members: ['b', 'c'] });
+    addVolume('a,b');
+    await client.delete(NODES, '', 'a');
+    await run({ allowDataLoss: true });
+    assert.deepEqual([state.outcome, acceptedCopiesOf(client.all(LEASES)[0])], ['done', []]);
+    assert.match(state.output, /skein volume failover ns\/data/);
   });
 
   it('finishes an interrupted removal, but gives up no data without consent', async () => {

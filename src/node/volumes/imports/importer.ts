@@ -47,6 +47,8 @@ export interface ImporterDeps {
   /** Whether this machine holds the Lease of a replicated volume. */
   readonly holds: (volume: string) => boolean;
   /** Starts a copy of a replicated volume. The result tells whether it has arrived. */
+  /** See `Replicator.outdateCopies`. */
+  readonly outdateCopies: (volume: string) => Promise<void>;
   readonly copyNow: (volume: string) => () => CopyState;
 }
 
@@ -182,6 +184,7 @@ export class Importer {
   private async replicated({ name, isReplicated }: Target, signal: AbortSignal): Promise<ImportResults['replicate']> {
     const { clock, holds, copyNow } = this.deps;
     if (!isReplicated) return { state: 'local' };
+    await this.deps.outdateCopies(name);
     for (const copyState = copyNow(name); holds(name); await clock.sleep(COPY_POLL_MS, signal)) {
       const state = copyState();
       if (state !== 'pending') return { state };

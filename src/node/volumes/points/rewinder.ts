@@ -2,7 +2,8 @@
  * Takes points, and gives volumes that no pod uses the data of one.
  *
  * To replication a rewind is one large write: it happens under the volume's Lease, and the next round sends the
- * difference. The claim, its volume and its other points stay. Each step can be repeated.
+ * difference. Until then no copy takes over by itself. The claim, its volume and its other points stay. Each step can
+ * be repeated.
  */
 import { annotationOf, COPIES, isSharedOverNfs } from '../../../api/storage/claims.js';
 import { MAX_GROUP } from '../../../api/storage/lease-notes.js';
@@ -30,7 +31,7 @@ export interface RewinderDeps {
   readonly copies: Pick<PointCopies, 'spread'>;
   readonly volumes: Lister<PersistentVolume>;
   readonly leases: Pick<WriteLeases, 'acquire' | 'holding' | 'groupOf'>;
-  readonly replicator: Pick<Replicator, 'copyNow'>;
+  readonly replicator: Pick<Replicator, 'copyNow' | 'outdateCopies'>;
   /** Whether this machine has the volume itself, not a copy. */
   readonly has: (volume: string) => Promise<boolean>;
   readonly snapshotsOf: (volume: string) => Promise<SnapshotNumber[]>;
@@ -141,7 +142,7 @@ export class Rewinder {
    * have the rewound data yet. With `orCopy`, this machine takes a volume over from its lost writer, as for a pod.
    */
   rewind(targets: readonly Target[], occasion: Omit<Occasion, 'cause'>): Promise<string[]> {
-    const { leases, points, leaveAlone } = this.deps;
+    const { leases, points, replicator, leaveAlone } = this.deps;
     const volumes = targets.map(({ volume }) => volume);
     return this.turns.takeAll(volumes, async () => {
       const replicated = [];
@@ -160,6 +161,7 @@ export class Rewinder {
           const sources = await Promise.all(targets.map(({ volume, toMs }) => this.sourceOf(volume, toMs)));
           await points.disk.replace(sources, occasion.atMs, (volume) => this.checkHeld(volume, groups.flat()));
         });
+        for (const volume of replicated) await replicator.outdateCopies(volume);
         return await this.untilCopied(replicated, occasion.atMs);
       } finally {
         for (const group of groups) this.rewinding.delete(group);

@@ -1,27 +1,44 @@
 /** What archives mean for a volume's snapshots and Lease. `VolumeArchivesDeps` has the contract. */
 import { errorText, type Logger } from '../../../base/log.js';
+import type { Clock } from '../../../base/clock.js';
+import { nodesOfVolume } from '../../../api/storage/claims.js';
+import { mayLackWrites } from '../../../api/storage/lease-notes.js';
+import { maxLossSecondsOf, type ClaimSource } from '../../../api/storage/max-loss.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
+import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
+import type { Lister } from '../../../client/informer.js';
 import { copyToSave } from '../archives/final-copy.js';
 import { loadingNameOf } from '../archives/volume-archives.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import type { HeldInstants } from '../snapshots/held-instants.js';
-import { newestKnownOf, termOf } from './lease-plan.js';
+import { VolumeError } from '../volume-error.js';
+import { lastHolderOf, newestKnownOf, termOf } from './lease-plan.js';
 import type { PoolReplicaDisk } from './replica-disk.js';
+import type { Replicator } from './replicator.js';
 import { CLONE } from './snapshots.js';
 import { ONLY } from './transfer.js';
 import type { WriteLeases } from './write-leases.js';
 
 export interface ArchiveDataDeps {
+  readonly clock: Clock;
   readonly log: Logger;
+  readonly nodes: Lister<Node>;
+  readonly volumes: Lister<PersistentVolume>;
+  readonly claims: ClaimSource;
+  readonly replicator: Pick<Replicator, 'outdateCopies'>;
   readonly pool: Pick<MachinePool, 'mount'>;
   readonly disk: PoolReplicaDisk;
   readonly informer: { readonly synced: Promise<void> };
-  readonly leases: Pick<WriteLeases, 'leaseOf' | 'raiseTerm' | 'acquire'>;
+  readonly leases: Pick<WriteLeases, 'leaseOf' | 'raiseTerm' | 'acquire' | 'isMine'>;
   readonly instants: Pick<HeldInstants, 'read'>;
   readonly has: (volume: string) => Promise<boolean>;
   /** The volume's Lease, if it names another node. */
   readonly othersLease: (volume: string) => Promise<Lease | undefined>;
 }
+
+/** Long enough for the Lease of an earlier boot to run out, and for an election. */
+const ACQUIRE_MS = 45_000;
+const RETRY_MS = 1_000;
 
 export class ArchiveData {
   private serial = 0;
@@ -52,17 +69,33 @@ export class ArchiveData {
   }
 
   /**
-   * The Lease refers to snapshots that no longer exist, so the node that acquires the volume
-   * takes and sends a new one.
+   * The Lease refers to snapshots that no longer exist, so the node that acquires the volume takes and sends a new one.
+   * Throws if a copy from before the load could still take the volume.
    */
   async loaded(volume: string): Promise<void> {
-    if (!this.deps.leases.leaseOf(volume)) return;
-    await this.deps.leases.acquire(volume).catch((error: unknown) => {
-      this.deps.log.info('lease of a loaded volume not acquired; its first pod will acquire it', {
-        volume,
-        error: errorText(error),
-      });
-    });
+    const { clock, leases, log } = this.deps;
+    if (!leases.leaseOf(volume)) return;
+    for (const untilMs = clock.monotonicMs() + ACQUIRE_MS; ; await clock.sleep(RETRY_MS)) {
+      try {
+        await leases.acquire(volume);
+        return await this.deps.replicator.outdateCopies(volume);
+      } catch (error) {
+        const fields = { volume, error: errorText(error) };
+        if (!this.couldBeUndone(volume))
+          return log.info('lease of a loaded volume not acquired; its first pod will acquire it', fields);
+        if (clock.monotonicMs() < untilMs) continue;
+        const text = `the files of ${volume} are loaded, but an older copy could replace them: ${fields.error}`;
+        throw new VolumeError(text, { cause: error });
+      }
+    }
+  }
+
+  private couldBeUndone(volume: string): boolean {
+    const { claims, leases, nodes, volumes } = this.deps;
+    const [object, lease] = [volumes.get('', volume), leases.leaseOf(volume)];
+    if (!object || !leases.isMine(volume)) return false;
+    const hasCopy = nodesOfVolume(object).some((home) => home !== lastHolderOf(lease) && nodes.get('', home));
+    return hasCopy && (!mayLackWrites(lease) || maxLossSecondsOf(object, claims) > 0);
   }
 
   async frozen<T>(volume: string, path: string, use: (path: string) => Promise<T>): Promise<T> {

@@ -5,9 +5,11 @@ import { isReady } from '../../../api/readiness.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
 import { COPIED, COPY_TOO_SLOW, FAILED_OVER, nodesOfVolume, POD_CANNOT_FOLLOW } from '../../../api/storage/claims.js';
 import type { CopyState } from '../../../api/storage/current-copies.js';
+import { WRITER_NOT_READY } from '../../../api/storage/failovers.js';
 import { reportsOf } from '../../../api/storage/holder-reports.js';
-import { LEFT_BEHIND, writesSince } from '../../../api/storage/lease-notes.js';
-import { maxLagSecondsOf } from '../../../api/storage/max-loss.js';
+import { LEFT_BEHIND, mayLackWrites, writesSince } from '../../../api/storage/lease-notes.js';
+import { maxLagSecondsOf, maxLossSecondsOf } from '../../../api/storage/max-loss.js';
+import { failoverCommand } from '../../../api/storage/pending-failovers.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
@@ -101,7 +103,9 @@ export class ClaimConditions {
     const isSilent = isUnfenced(lease) || clock.nowMs() - silentSinceOf(lease) >= SILENT_MS;
     if (!isHeld || ready.includes(writer) || ready[0] !== this.node || !isSilent) return;
     const message = `node ${writer} is not ready, and the copy on ${this.node} lacks ${writesSince(writer, copiedAtMs.get(this.node), isIdle)}`;
-    await this.set(volume, COPIED, { status: 'False', reason: 'WriterNotReady', message });
+    const waits = !isUnfenced(lease) && mayLackWrites(lease) && maxLossSecondsOf(volume, this.deps.claims) === 0;
+    const advice = waits ? `. Its pods wait for that node, or for \`${failoverCommand(volume)}\`` : '';
+    await this.set(volume, COPIED, { status: 'False', reason: WRITER_NOT_READY, message: message + advice });
   }
 
   private claimOf({ spec }: PersistentVolume): PersistentVolumeClaim | undefined {

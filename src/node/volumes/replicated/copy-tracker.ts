@@ -17,9 +17,19 @@ export class CopyTracker {
   private readonly copies = new Map<string, { readonly number: SnapshotNumber; readonly takenMs: number }>();
   /** The machines that copies fail to reach, and since when; the most recent failure is last. */
   private readonly failing = new Map<string, { readonly sinceMs: number; readonly nextMs: number }>();
+  private replacedMs = -Infinity;
 
   /** @param sinceMs the copies that the Lease allows to take over have all that was written until then. */
   constructor(private readonly sinceMs: number) {}
+
+  /** The data was replaced, so no copy from before may take over, however young it is. */
+  outdate(nowMs: number): void {
+    this.replacedMs = nowMs;
+  }
+
+  private ageOf(takenMs: number, atMs: number): number {
+    return takenMs >= this.replacedMs ? atMs - takenMs : Infinity;
+  }
 
   /**
    * A copy is as old as its snapshot, however late that arrived.
@@ -56,7 +66,7 @@ export class CopyTracker {
 
   /** Whether the machine has a copy that is recent enough to take over. */
   isRecent(node: string, maxLossMs: number, nowMs: number): boolean {
-    return !isTooOld(nowMs - (this.copies.get(node)?.takenMs ?? this.sinceMs), maxLossMs);
+    return !isTooOld(this.ageOf(this.copies.get(node)?.takenMs ?? this.sinceMs, nowMs), maxLossMs);
   }
 
   refusals(nowMs: number): Refusals {
@@ -71,12 +81,12 @@ export class CopyTracker {
   least(term: number, maxLossMs: number, nowMs: number): SnapshotNumber | undefined {
     const recentAt = (atMs: number) =>
       [...this.copies.values()]
-        .filter(({ takenMs }) => !isTooOld(atMs - takenMs, maxLossMs))
+        .filter(({ takenMs }) => !isTooOld(this.ageOf(takenMs, atMs), maxLossMs))
         .map(({ number }) => number);
     return (
       oldestOf(recentAt(nowMs + UNWRITTEN_MS)) ??
       newestOf(recentAt(nowMs)) ??
-      (isTooOld(nowMs - this.sinceMs, maxLossMs) ? beyond(term) : undefined)
+      (isTooOld(this.ageOf(this.sinceMs, nowMs), maxLossMs) ? beyond(term) : undefined)
     );
   }
 }

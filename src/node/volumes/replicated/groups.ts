@@ -165,7 +165,7 @@ export function planGroup(wanted: string, group: Group, surveys: readonly Survey
 
 function planMember({ lease, local }: Survey, group: Group, idleMs: number): Claimed {
   const [last, taker] = [lastHolderOf(lease), lastHolderOf(takenSibling(group))];
-  if (taker === local.node) return planAcquisition(lease, { ...local, isLastGone: true }, idleMs);
+  if (taker === local.node) return planAcquisition(lease, { ...local, isLastGone: true, mayLoseWrites: true }, idleMs);
   if (taker !== undefined) return wait(`node ${taker} has taken another volume of its pod`);
   const step = planAcquisition(lease, local, idleMs);
   if (step.type !== 'take' || last === local.node || local.isLastGone) return step;

@@ -5,10 +5,11 @@
  */
 import { reportImpossible } from '../../../base/impossible.js';
 import { errorText } from '../../../base/log.js';
-import { STOPPED_AT, type LeaseNotes } from '../../../api/storage/lease-notes.js';
+import { acceptedCopiesOf, STOPPED_AT, type LeaseNotes } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { isRefusal } from '../../../client/http-connection.js';
+import { VolumeError } from '../volume-error.js';
 import { allEnded, lineageFrom, othersIn, unmirrored, type GroupWriter } from './group-writer.js';
 import { indirectIn, isSameGroup, leaseIn, type Group } from './groups.js';
 import { LeaseFence, type LeaseFenceDeps } from './lease-fence.js';
@@ -35,7 +36,15 @@ import { TenureTracker } from './tenure-tracker.js';
 
 export type OnDisk = Pick<
   Local,
-  'hasVolume' | 'snapshots' | 'lineage' | 'isReadOnly' | 'isCsi' | 'isDevice' | 'isReclaimed' | 'otherCopies'
+  | 'hasVolume'
+  | 'snapshots'
+  | 'lineage'
+  | 'isReadOnly'
+  | 'isCsi'
+  | 'isDevice'
+  | 'isReclaimed'
+  | 'otherCopies'
+  | 'mayLoseWrites'
 >;
 
 export interface HeldLeaseDeps extends LeaseFenceDeps {
@@ -197,6 +206,18 @@ export class HeldLease {
       if (least && compareNumbers(least, number) >= 0) return;
     }
     throw new Error('its Lease was changed meanwhile');
+  }
+
+  /** Resolves when the stored Lease has {@link least}. An unfenced one gets it before any copy can take over. */
+  async commitLeast(): Promise<void> {
+    if (this.tenure.isUnfenced) return;
+    // The first write fails if another client has annotated the Lease.
+    for (let tries = 0; tries < 3; tries++) {
+      await this.inTurn(() => this.renew());
+      const [stored, wanted] = [leastOf(this.lease), this.least];
+      if (stored && wanted && compareNumbers(stored, wanted) >= 0) return;
+    }
+    throw new VolumeError(`the write lease of volume ${this.group.name} was changed meanwhile`);
   }
 
   release(final: SnapshotNumber | undefined, incomplete?: 'true'): Promise<void> {
@@ -361,6 +382,8 @@ export class HeldLease {
     const { lease, tenure } = this;
     const { writeAgeMs } = tenure;
     if (tenure.hasEnded || writeAgeMs === undefined || !needsChallenge(lease)) return false;
+    // Only a write withdraws a failover that a user has asked for while this node was away.
+    if (acceptedCopiesOf(lease).length > 0) return false;
     const terms = this.terms();
     const change = changeOf(lease, terms);
     const canWait = change === 'progress' && writeAgeMs < PROGRESS_MS;

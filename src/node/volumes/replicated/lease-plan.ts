@@ -14,20 +14,26 @@
  * The holder counts from the moment it asked, others from when they saw the answer: whatever the clocks say, it stops
  * first. Its containers continue if a later renewal succeeds, which proves that nobody had the volume in between.
  *
+ * A copy takes over only if it provably has every write, or if the volume's owner has accepted the loss.
+ *
  * The holder is one boot of a machine, and its data must be as new as the Lease says. ADR 48 has the whole protocol.
  */
 import { rfc3339 } from '../../../base/clock.js';
 import type { OwnerReference } from '../../../api/object.js';
 import { LAST_HOLDER, lastHolderOf } from '../../../api/storage/current-copies.js';
 import {
+  acceptedCopiesOf,
   COPIED_AT,
   copiedAtOf,
   FOLLOWERS,
   GROUP,
+  INCOMPLETE,
   isUnchanged,
   LINKS,
+  LOSS_ACCEPTED,
   STOPPED_AT,
   UNCHANGED,
+  UNFENCED,
   writesSince,
   type LeaseNotes,
 } from '../../../api/storage/lease-notes.js';
@@ -60,25 +66,14 @@ export const LINEAGE = 'volumes.skein.dev/lineage';
 /** `<instance> <renewTime>`. Older releases keep annotations as they are, so it counts only beside that `renewTime`. */
 export const INSTANCE = 'volumes.skein.dev/instance';
 /**
- * The holder does not stop when it cannot renew, so no other node may take the volume. The value replaces
- * {@link LEAST_SNAPSHOT}, which then names a snapshot that no machine has, so that older releases do not take over
- * either.
- */
-export const UNFENCED = 'volumes.skein.dev/unfenced';
-/**
  * `<renewTime> <least snapshot>`. The holder does not renew the Lease by writes (see `liveness.ts`). It counts only
  * beside that `renewTime`, and keeps older releases from taking over in the same way as {@link UNFENCED}.
  */
 export const QUIET = 'volumes.skein.dev/quiet';
 /** The time at which another node or boot asked the holder of a quiet Lease to renew it by a write. */
 export const CHALLENGED = 'volumes.skein.dev/challenged';
-/**
- * There were writes that {@link FINAL_SNAPSHOT} lacks. The value is `rolled-back` if the last holder's disk has lost
- * them, and `true` if its pool has failed.
- */
-export const INCOMPLETE = 'volumes.skein.dev/incomplete';
 
-export { LAST_HOLDER, lastHolderOf };
+export { INCOMPLETE, LAST_HOLDER, lastHolderOf, UNFENCED };
 export { writeLeaseName as leaseNameOf } from '../../../api/storage/claims.js';
 export const volumeOfLease = (name: string): string | undefined =>
   name.startsWith(PREFIX) ? name.slice(PREFIX.length) : undefined;
@@ -194,6 +189,8 @@ export interface Local {
   readonly bootingMs?: number;
   /** Its claim was deleted, and its data goes to the trash. */
   readonly isReclaimed?: boolean;
+  /** Its owner has chosen that a failover may lose the last writes. */
+  readonly mayLoseWrites?: boolean;
   /** The other nodes that are listed with a copy, and have not reported it as missing. Undefined if not known. */
   readonly otherCopies?: readonly string[] | undefined;
 }
@@ -251,15 +248,23 @@ function planFor(lease: Lease | undefined, local: Local, idleMs: number): Claime
   if (stateOf(lease) === 'rolled-back' && !isAtLeast(newest, newestKnownOf(lease)) && idleMs < VOLUME_TAKEOVER_MS)
     return wait('another machine may have a newer copy', VOLUME_TAKEOVER_MS - idleMs);
   const isForeign = isOfOtherTerm(lineageOf(lease), positionOf(local.lineage ?? [], newest));
-  if (local.isLastGone) return { type: 'take', from: newest };
-  if (isForeign || !isAtLeast(newest, leastOf(lease)))
-    return wait(
-      `the copy on this machine is older than what node ${last} has: it waits for that node, until its Node is deleted`,
-    );
-  if (lease.spec?.holderIdentity && !local.isLastRemoved && (local.bootingMs ?? 0) > 0)
+  const isAccepted = acceptedCopiesOf(lease).includes(local.node);
+  const mayLose = local.mayLoseWrites || isAccepted || stateOf(lease) === 'given-up' || isLoaded(lease, local);
+  if (local.isLastGone && mayLose) return { type: 'take', from: newest };
+  const orCommand = 'it waits for that node, or for `skein volume failover`';
+  if (isForeign || !(isAccepted || isAtLeast(newest, leastOf(lease))))
+    return wait(`the copy on this machine is older than what node ${last} has: ${orCommand}`);
+  if (!mayLose && !hasAllWrites(lease, newest))
+    return wait(`the copy on this machine may lack the last writes of node ${last}: ${orCommand}`);
+  const isExpected = !isAccepted && !local.isLastGone && !local.isLastRemoved && (local.bootingMs ?? 0) > 0;
+  if (lease.spec?.holderIdentity && isExpected)
     return wait(`the cluster has just started, and node ${last} has the newest data: it gets some minutes to boot`);
   return { type: 'take', from: newest };
 }
+
+/** Whether a user has loaded an archive here in place of the holder's data: see `ArchiveData.unpacked`. */
+const isLoaded = (lease: Lease, { hasVolume, lineage = [], snapshots }: Local): boolean =>
+  hasVolume && lineage.length === 0 && (newestOf(snapshots)?.term ?? 0) > termOf(lease);
 
 /** Plans the acquisition for the node that the Lease names. */
 function planReturn(lease: Lease, local: Local, idleMs: number): Claimed {
@@ -270,7 +275,7 @@ function planReturn(lease: Lease, local: Local, idleMs: number): Claimed {
   const newest = newestOf(local.snapshots);
   const isOld = isRolledBack(lease, local);
   const offeredMs = stateOf(lease) === 'rolled-back' ? ROLLED_BACK_MS - idleMs : ROLLED_BACK_MS;
-  if (isOld && (offeredMs > 0 || !isAtLeast(newest, leastOf(lease)))) {
+  if (isOld && (offeredMs > 0 || !local.mayLoseWrites || !isAtLeast(newest, leastOf(lease)))) {
     const why = 'the data on this machine is older than what it had before: the Events of its claim say more';
     return { ...wait(why, offeredMs > 0 ? Math.min(offeredMs, VOLUME_RENEW_MS) : undefined), isRolledBack: true };
   }
@@ -312,7 +317,7 @@ export interface Tenure {
 
 export function heldLease(lease: Lease, tenure: Tenure): Lease {
   const { node, instance, renewTime, term, lineage, least, owner, notes = {} } = tenure;
-  const own = [LEAST_SNAPSHOT, LINEAGE, UNFENCED, INCOMPLETE, QUIET, CHALLENGED, LINKS];
+  const own = [LEAST_SNAPSHOT, LINEAGE, UNFENCED, INCOMPLETE, QUIET, CHALLENGED, LINKS, LOSS_ACCEPTED];
   const kept = Object.entries({ ...lease.metadata.annotations, ...notes }).filter(
     ([name, value]) => !own.includes(name) && (value !== '' || !(name in notes)),
   );
@@ -371,6 +376,8 @@ export function releasedLease(
 ): Lease {
   const lineage = lineageOf(lease);
   const notes = [GROUP, LINKS, ...(final && !incomplete ? [] : [FOLLOWERS, COPIED_AT, UNCHANGED])];
+  // A volume that is given up for a failover still has to be taken.
+  if (!final) notes.push(LOSS_ACCEPTED);
   const annotations = {
     ...Object.fromEntries(Object.entries(lease.metadata.annotations ?? {}).filter(([name]) => notes.includes(name))),
     [LAST_HOLDER]: lastHolderOf(lease) ?? '',
@@ -389,8 +396,14 @@ export function abandonedAt(lease: Lease): SnapshotNumber | undefined {
 }
 
 /** The writes after the head are lost, so a copy that has the head waits for nothing more. */
-export const rolledBackLease = (lease: Lease): Lease =>
-  releasedLease(lease, abandonedAt(lease) ?? newestKnownOf(lease) ?? leastOf(lease) ?? ANY, 'rolled-back');
+export function rolledBackLease(lease: Lease): Lease {
+  const final = abandonedAt(lease) ?? newestKnownOf(lease) ?? leastOf(lease) ?? ANY;
+  const released = releasedLease(lease, final, 'rolled-back');
+  const whole = wholeAt(lease);
+  // The disk has lost nothing that a copy with this snapshot lacks.
+  const annotations = { ...released.metadata.annotations, ...(whole && { [STOPPED_AT]: numberText(whole) }) };
+  return { ...released, metadata: { ...released.metadata, annotations } };
+}
 
 /** A member's own Lease after the release of its group's record. */
 export function releasedMirror(own: Lease, record: Lease, others: string): Lease {
@@ -401,13 +414,22 @@ export function releasedMirror(own: Lease, record: Lease, others: string): Lease
   return { ...own, metadata: { ...own.metadata, annotations }, spec };
 }
 
-/** Whether a copy has all that a stopped holder wrote. Earlier releases keep the note, but their head moves on. */
-export function hasAllWrites(lease: Lease, newest: SnapshotNumber | undefined): boolean {
+/**
+ * The snapshot that provably has every acknowledged write: it was taken after the writers had ended, or were frozen
+ * until a write that removes the note. {@link UNCHANGED} is no proof, because the writers may have gone on since.
+ */
+function wholeAt(lease: Lease): SnapshotNumber | undefined {
   const stoppedAt = parseNumber(noteOf(lease, STOPPED_AT));
+  if (!lease.spec?.holderIdentity) return handedOverAt(lease) ?? stoppedAt;
   const head = headOf(lineageOf(lease));
-  if (!stoppedAt || !head || stoppedAt.term !== termOf(lease)) return false;
-  // One more round can begin before the agent has exited.
-  return head.count <= stoppedAt.count + 1 && isAtLeast(newest, stoppedAt);
+  if (!stoppedAt || !head || stoppedAt.term !== termOf(lease)) return undefined;
+  // One more round can begin before the agent has exited. Earlier releases keep the note, but their head moves on.
+  return head.count <= stoppedAt.count + 1 ? stoppedAt : undefined;
+}
+
+export function hasAllWrites(lease: Lease, newest: SnapshotNumber | undefined): boolean {
+  const whole = wholeAt(lease);
+  return whole !== undefined && isAtLeast(newest, whole);
 }
 
 /** Tells users which writes a failover to this node leaves behind. */

@@ -2,7 +2,7 @@
  * Takes the Lease of a group when {@link planGroup} allows it: challenges its holder, begins a new term, and makes the
  * volumes from their snapshots. `holdings.ts` keeps the Lease from then on.
  */
-import { COPIED_AT, FOLLOWERS, GIVE_UP, LEFT_BEHIND, UNCHANGED } from '../../../api/storage/lease-notes.js';
+import { COPIED_AT, FOLLOWERS, GIVE_UP, LEFT_BEHIND, STOPPED_AT, UNCHANGED } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import { lineageFrom, othersIn } from './group-writer.js';
 import { planGroup, siblingsOf, type Group, type GroupStep, type Survey } from './groups.js';
@@ -110,7 +110,8 @@ export class LeaseTaker {
     }
     const askedMs = clock.monotonicMs();
     const last = lastHolderOf(lease) ?? this.node;
-    const isWhole = lease && members.every(({ local }) => hasAllWrites(lease, newestOf(local.snapshots)));
+    const isWhole =
+      lease?.spec?.holderIdentity && members.every(({ local }) => hasAllWrites(lease, newestOf(local.snapshots)));
     const isFailover = last !== this.node && least?.term === term && !isWhole;
     const left = lease && isFailover && stateOf(lease) !== 'rolled-back' ? leftBehind(lease, this.node) : '';
     const moved = last === this.node ? {} : { [COPIED_AT]: '', [UNCHANGED]: '', [LEFT_BEHIND]: left };
@@ -122,7 +123,7 @@ export class LeaseTaker {
       isUnfenced: false,
       // A group that joins after it was surveyed must stay outside.
       links: othersIn(volumes, name),
-      notes: { [GIVE_UP]: '', ...moved, ...(followers && { [FOLLOWERS]: followers }) },
+      notes: { [GIVE_UP]: '', [STOPPED_AT]: '', ...moved, ...(followers && { [FOLLOWERS]: followers }) },
     });
     if (!written) return false;
     await holdings.track({ ...group, lease: written }, { isTaken: true }).taken(askedMs);

@@ -5,7 +5,7 @@
  * |---|---|---|
  * | an earlier boot of it | the data | it takes the Lease back |
  * | it | older data | it releases the Lease as rolled back, and is an outdated copy from then on |
- * | a node that was rolled back | a copy | it takes the volume, and sends it to that node |
+ * | a node that was rolled back | a copy | it takes the volume if it may, and sends it to that node |
  * | it | nothing | its pool was wiped or cannot be read, or its disk is not mounted. Nobody here can tell which, so an Event asks the user |
  * | another node | a volume that no copy will replace | the volume goes to the trash |
  *
@@ -16,6 +16,7 @@ import type { Stored } from '../../../api/object.js';
 import { LEASES, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { annotationOf, BEHIND, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import { GIVE_UP } from '../../../api/storage/lease-notes.js';
+import { failoverCommand } from '../../../api/storage/pending-failovers.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { PersistentVolume } from '../../../api/types/core-v1.js';
@@ -182,7 +183,7 @@ async function handleRolledBack(deps: LostVolumesDeps, loss: Loss) {
   } else if (step?.type === 'wait' && step.forMs !== undefined) return { requeueAfterMs: step.forMs };
   else if (isAccepted) await giveUp(deps, loss);
   else {
-    const text = `The data of volume ${name} on node ${node} is older than what that node had before, as on a restored or cloned disk. No ready node has the newer data, so pods wait for it. To go on without it, run "${giveUpCommand(name, node)}".`;
+    const text = `The data of volume ${name} on node ${node} is older than what that node had before, as on a restored or cloned disk. No ready node has the newer data, so pods wait for it. To go on without it from a copy, run "${failoverCommand(volume)}". If no copy is ready, run "${giveUpCommand(name, node)}".`;
     warnClaim(deps.events, volume, 'VolumeDataOutdated', text);
   }
   return { requeueAfterMs: RETRY_MS };

@@ -13,6 +13,8 @@ import { PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { annotationOf, BEHIND, COPIES, nodesOfVolume } from '../../../api/storage/claims.js';
 import { copyStateOf, type CopyState } from '../../../api/storage/current-copies.js';
 import { HOLDERS, reportsText, type HolderFault } from '../../../api/storage/holder-reports.js';
+import { maxLossSecondsOf, type ClaimSource } from '../../../api/storage/max-loss.js';
+import { failoverCommand } from '../../../api/storage/pending-failovers.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
@@ -38,6 +40,7 @@ export interface RedundancyDeps {
   readonly events: EventRecorder;
   readonly nodes: Lister<Stored<Node>>;
   readonly volumes: Lister<Stored<PersistentVolume>>;
+  readonly claims: ClaimSource;
   readonly informer: Lister<Stored<Lease>>;
   readonly disk: Pick<ReplicaDisk, 'list' | 'hasVolume'>;
   readonly integrity: Pick<PoolIntegrity, 'of' | 'verify'>;
@@ -278,9 +281,13 @@ export class Redundancy implements Service {
         return killWriters(one);
       });
     if (!(await leases.abandon(name, failure === 'is read-only' ? stopOrKill : killWriters))) return;
-    const text = `The volume pool of node ${this.node} ${failure}, so the volume moves to its copy on ${state.current.join(' or ')}. Writes that the copy lacks go to the trash of node ${this.node}.`;
-    for (const one of leases.groupOf(name).volumes)
-      warnClaim(events, this.deps.volumes.get('', one), 'VolumePoolFailed', text);
+    const members = leases.groupOf(name).volumes.flatMap((one) => this.deps.volumes.get('', one) ?? []);
+    const copy = `its copy on ${state.current.join(' or ')}`;
+    const outcome = members.every((one) => maxLossSecondsOf(one, this.deps.claims) > 0)
+      ? `the volume moves to ${copy}. Writes that the copy lacks go to the trash of node ${this.node}`
+      : `its pods stop until it works again. To go on from ${copy}, without the last writes, run "${failoverCommand(volume)}"`;
+    const text = `The volume pool of node ${this.node} ${failure}, so ${outcome}.`;
+    for (const one of members) warnClaim(events, one, 'VolumePoolFailed', text);
     await users.evict(volume, failure === 'does not answer');
   }
 }

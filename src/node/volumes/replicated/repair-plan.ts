@@ -16,6 +16,7 @@ import type { Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
 import { isSharedOverNfs, nodesOfVolume } from '../../../api/storage/claims.js';
 import type { CopyState } from '../../../api/storage/current-copies.js';
+import { acceptedCopiesOf } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import { takesVolumeCopies } from '../../../api/workers/nodes.js';
@@ -81,6 +82,9 @@ function planForCopy(situation: Situation): Repair | undefined {
   const isWriterReady = isReady(nodes.find(({ metadata }) => metadata.name === state.writer));
   if (own === 'Damaged' && isWriterReady && !writers && situation.isWriterVerified)
     return { type: 'set-aside', afterMs: 0 };
+  // A pod that waits at another of these copies takes the volume first.
+  const isChosen = acceptedCopiesOf(lease).includes(node) && newest !== undefined;
+  if (isChosen) return { type: 'adopt', afterMs: acceptedCopiesOf(lease).length > 1 && !hasPods ? STRANDED_MS : 0 };
   if (!state.current.includes(node)) {
     // A damaged writer may be unable to read its last writes. The pods are then better off there than waiting here.
     const mustReturn = hasPods && writers === 'Damaged' && isWriterReady;

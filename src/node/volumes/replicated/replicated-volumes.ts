@@ -150,7 +150,7 @@ export class ReplicatedVolumes implements Receiver {
     const parts = { ...deps, disk: this.disk, transport: this.transport, informer, leases, has, othersLease };
     this.userSnapshots = new UserSnapshots(parts, node);
     this.instants = new HeldInstants(parts);
-    this.archives = new ArchiveData({ ...parts, instants: this.instants });
+    this.archives = new ArchiveData({ ...parts, replicator, instants: this.instants });
   }
 
   readonly takeFrozen: TakeFrozen = (parts) =>

@@ -8,6 +8,8 @@ import { LEASES, PODS } from '../../../api/resource.js';
 import { isReady } from '../../../api/readiness.js';
 import { nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import { reportsOf } from '../../../api/storage/holder-reports.js';
+import { acceptedCopiesOf } from '../../../api/storage/lease-notes.js';
+import { maxLossSecondsOf } from '../../../api/storage/max-loss.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
@@ -65,7 +67,7 @@ export interface Replication {
   readonly liveness: Pick<Liveness, 'readFor'>;
   /** The one of the services that stops first. */
   readonly lastCopies: Service;
-  readonly replicator: Pick<Replicator, 'copyNow' | 'isCatchingUp' | 'undelivered'>;
+  readonly replicator: Pick<Replicator, 'copyNow' | 'outdateCopies' | 'isCatchingUp' | 'undelivered'>;
 }
 
 /** Whether the volume belongs to a CSI driver, whose data all machines reach. */
@@ -77,6 +79,36 @@ export async function hasItself(volume: string, leases: WriteLeases, disk: Repli
   if ((leases.leaseOf(volume) && !leases.isMine(volume)) || !(await disk.hasVolume(volume))) return false;
   const lease = leases.leaseOf(volume);
   return !lease || !isRolledBack(lease, { hasVolume: true, snapshots: await disk.list(volume) });
+}
+
+async function surveyDisk(
+  deps: Pick<ReplicationDeps, 'claims' | 'disk' | 'volumes'> & {
+    health: PoolHealth;
+    isGone: (node: string) => boolean;
+  },
+  node: string,
+  name: string,
+): Promise<OnDisk> {
+  const { claims, disk, health, isGone, volumes } = deps;
+  await volumes.synced;
+  const volume = volumes.get('', name);
+  if (isDriversVolume(volume))
+    return { hasVolume: true, isCsi: true, isDevice: volume?.spec?.volumeMode === 'Block', snapshots: [] };
+  // Snapshots first: an old volume leaves before a newer snapshot arrives, so the two are never seen together.
+  const snapshots = await disk.list(name);
+  const hasVolume = await disk.hasVolume(name);
+  const lineage = await disk.lineageOf(name);
+  const has = (other: string) =>
+    other !== node && !isGone(other) && volume && reportsOf(volume).get(other)?.fault !== 'Missing';
+  return {
+    isReclaimed: volume !== undefined && isBeingReclaimed(volume),
+    mayLoseWrites: volume !== undefined && maxLossSecondsOf(volume, claims) > 0,
+    otherCopies: volume && nodesOfVolume(volume).filter(has),
+    hasVolume,
+    snapshots,
+    lineage,
+    isReadOnly: health.failure === 'does not answer' || (await disk.isReadOnly()),
+  };
 }
 
 export function createReplication(deps: ReplicationDeps, node: string): Replication {
@@ -94,27 +126,7 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
   // A worker does not know the registered peers.
   const isRemoved = (name: string) => (registeredPeers() ? registeredPeers()?.includes(name) === false : isGone(name));
 
-  async function local(name: string): Promise<OnDisk> {
-    await volumes.synced;
-    const volume = volumes.get('', name);
-    if (isDriversVolume(volume))
-      return { hasVolume: true, isCsi: true, isDevice: volume?.spec?.volumeMode === 'Block', snapshots: [] };
-    // Snapshots first: an old volume leaves before a newer snapshot arrives, so the two are never seen together.
-    const snapshots = await disk.list(name);
-    const hasVolume = await disk.hasVolume(name);
-    const lineage = await disk.lineageOf(name);
-    const has = (other: string) =>
-      other !== node && !isGone(other) && volume && reportsOf(volume).get(other)?.fault !== 'Missing';
-    return {
-      isReclaimed: volume !== undefined && isBeingReclaimed(volume),
-      otherCopies: volume && homesOf(name).filter(has),
-      hasVolume,
-      snapshots,
-      lineage,
-      isReadOnly: health.failure === 'does not answer' || (await disk.isReadOnly()),
-    };
-  }
-
+  const local = (name: string) => surveyDisk({ ...deps, health, isGone }, node, name);
   const homesOf = (name: string) => [volumes.get('', name) ?? []].flat().flatMap(nodesOfVolume);
   const liveness = new Liveness({ ...deps, homesOf }, node);
   const leases: WriteLeases = new WriteLeases(
@@ -126,6 +138,7 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
       isHolderLost: (name, lease) => {
         const holder = lease.spec?.holderIdentity;
         if (!holder || holder === node) return false;
+        if (acceptedCopiesOf(lease).includes(node)) return true;
         if (isReady(nodes.get('', holder))) return liveness.hasFallenSilent(holder);
         return homesOf(name).includes(node) && (!isUnfenced(lease) || isRemoved(holder));
       },

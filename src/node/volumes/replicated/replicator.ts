@@ -20,6 +20,7 @@ import {
 import { maxLagSecondsOf } from '../../../api/storage/max-loss.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
 import type { PersistentVolume } from '../../../api/types/core-v1.js';
+import { VolumeError } from '../volume-error.js';
 import { CopyHomes, settingsOf, type CopyHomesDeps } from './copy-homes.js';
 import { CopyRounds, type CopyRoundsDeps, type Progress } from './copy-rounds.js';
 import { CopySender, type CopySenderDeps } from './copy-sender.js';
@@ -40,7 +41,7 @@ type Uses = readonly (readonly string[])[];
 export interface ReplicatorDeps extends PartsDeps, StaleSnapshotsDeps {
   readonly metrics: Metrics;
   readonly leases: PartsDeps['leases'] &
-    Pick<WriteLeases, 'grants' | 'merge' | 'setMinSnapshot' | 'note' | 'leaseOf' | 'lacks'>;
+    Pick<WriteLeases, 'grants' | 'merge' | 'setMinSnapshot' | 'commitLeast' | 'note' | 'leaseOf' | 'lacks'>;
   /** For each pod and each NFS export of this machine, the volumes that it uses. */
   readonly used: () => Promise<Uses>;
   /** Whether a pod of this machine has the volume and is not ending, according to the API. */
@@ -121,6 +122,21 @@ export class Replicator implements Service {
     const sinceMs = this.deps.clock.monotonicMs();
     if (state) state.nextMs = Math.min(state.nextMs, sinceMs);
     return () => this.copyState(name, sinceMs);
+  }
+
+  /**
+   * Must be awaited before a rewind or a load is reported done: from then on, no copy from before it takes over by
+   * itself. Throws if the Lease cannot be written.
+   */
+  async outdateCopies(name: string): Promise<void> {
+    const { clock, leases } = this.deps;
+    this.refresh();
+    const state = this.held.get(name);
+    if (!state) throw new VolumeError(`node ${this.node} has lost the Lease of volume ${name}`);
+    state.tracker.outdate(clock.monotonicMs());
+    state.quiet = undefined;
+    leases.setMinSnapshot(name, beyond(state.term));
+    await leases.commitLeast(name);
   }
 
   /** The newest snapshot of a volume that another machine has. */

@@ -268,6 +268,13 @@ export class WriteLeases implements Service {
     await held.commitMinSnapshot(least);
   }
 
+  /** Resolves when the Lease says what {@link setMinSnapshot} was last told. */
+  async commitLeast(volume: string): Promise<void> {
+    const held = this.held.get(volume);
+    if (!held) throw new VolumeError(`the write lease of volume ${volume} was lost`);
+    await held.commitLeast();
+  }
+
   /** Freezes the volume's writers for as long as this agent lives. */
   async freeze(volume: string): Promise<void> {
     await this.holdings.freeze(volume);

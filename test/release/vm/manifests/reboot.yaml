@@ -2,7 +2,7 @@
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: { name: stops }
-spec: { storageClassName: skein-replicated, accessModes: [ReadWriteOnce], resources: { requests: { storage: 100Mi } } }
+spec: { storageClassName: skein-async, accessModes: [ReadWriteOnce], resources: { requests: { storage: 100Mi } } }
 ---
 apiVersion: v1
 kind: Pod

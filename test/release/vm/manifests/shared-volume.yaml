@@ -2,7 +2,7 @@ apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata: { name: shared }
 provisioner: volumes.skein.dev
-parameters: { nfs: 'true', copies: '1' }
+parameters: { nfs: 'true', copies: '1', maxLossSeconds: '60' }
 volumeBindingMode: WaitForFirstConsumer
 ---
 apiVersion: v1

@@ -18,6 +18,7 @@ const local = (hasVolume: boolean, ...snapshots: string[]): Local => ({
   node: 'me',
   hasVolume,
   snapshots: numbers(...snapshots),
+  mayLoseWrites: true,
 });
 const heldBy = (holderIdentity: string): Lease => ({ metadata: {}, spec: { holderIdentity } });
 const givenBack = (last: string, final: string): Lease => ({
@@ -63,6 +64,26 @@ describe('who may write to a replicated volume', () => {
 
   it('is a machine with an older copy only once the one with everything is no node any more', () => {
     assert.equal(plan(givenBack('other', '1.9'), { ...local(false, '1.8'), isLastGone: true }, 0), 'take 1.8');
+  });
+
+  it('is by default no machine whose copy may lack a write, unless a user has accepted that for this very loss', () => {
+    const renewTime = '2026-01-01T00:00:00.000000Z';
+    const own = { ...local(false, '1.8'), mayLoseWrites: false };
+    const noted = (notes: Record<string, string>, idleMs = VOLUME_TAKEOVER_MS, more: Partial<Local> = {}) => {
+      const all = Object.entries({ lineage: '1.8/x', ...notes });
+      const annotations = Object.fromEntries(all.map(([name, text]) => [`volumes.skein.dev/${name}`, text]));
+      const spec = { holderIdentity: 'other', renewTime, leaseTransitions: 1 };
+      return plan({ metadata: { annotations }, spec }, { ...own, ...more }, idleMs);
+    };
+    const waits = /^wait: .*may lack the last writes of node other.*skein volume failover/;
+    assert.match(noted({ unchanged: 'true' }), waits);
+    assert.match(noted({}, VOLUME_TAKEOVER_MS, { isLastGone: true, isLastRemoved: true }), waits);
+    assert.equal(noted({ 'stopped-at': '1.8' }), 'take 1.8');
+    assert.match(noted({ 'stopped-at': '1.9', lineage: '1.9/x' }), waits);
+    assert.equal(noted({ 'loss-accepted': `${renewTime} me`, 'least-snapshot': '2.0' }), 'take 1.8');
+    assert.match(noted({ 'loss-accepted': `${renewTime} me` }, VOLUME_TAKEOVER_MS - 1), /exclusively attached/);
+    assert.match(noted({ 'loss-accepted': `${renewTime} third` }), waits);
+    assert.match(noted({ 'loss-accepted': '2025-12-31T00:00:00.000000Z me' }), waits);
   });
 
   it('is promised a takeover after a cold start only with a copy that may take over', () => {

@@ -121,6 +121,7 @@ describe('copies of volumes', () => {
         leases: {
           grants: 0,
           leaseOf: () => undefined,
+          commitLeast: () => assert.fail('no data is replaced here'),
           note: () => undefined,
           tryAcquire: () => assert.fail('the volume is here'),
           groupOf: (name) => ({ name, lease: undefined, volumes: [name], leases: new Map() }),

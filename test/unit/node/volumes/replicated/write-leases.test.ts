@@ -48,7 +48,7 @@ describe('the right to write to a volume', () => {
   ): Promise<WriteLeases> {
     const deps = { client, clock, log: silentLogger, random: seededRandom(1) };
     const leases = new Informer(deps, LEASES, { namespace: LEASE_NAMESPACE });
-    const local = () => Promise.resolve({ hasVolume: true, snapshots: [COPY] });
+    const local = () => Promise.resolve({ hasVolume: true, snapshots: [COPY], mayLoseWrites: true });
     const acts = {
       discard: done,
       restore: done,
