@@ -50,6 +50,10 @@ static long open_at(long directory, const char *path, long flags) {
   return call(SYS_openat, directory, (long)path, flags | O_CLOEXEC, 0600);
 }
 
+static void leave(long result) {
+  for (;;) call(SYS_exit_group, -result & 0xff);
+}
+
 static void close_file(long file) {
   if (file >= 0) call(SYS_close, file);
 }

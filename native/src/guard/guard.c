@@ -35,6 +35,7 @@
 #include <fcntl.h>
 #include <linux/btrfs.h>
 #include <linux/mount.h>
+#include <linux/sched.h>
 #include <poll.h>
 #include <signal.h>
 #include <sys/file.h>
@@ -312,8 +313,9 @@ static void begin(long *stack) {
   children = call(SYS_signalfd4, -1, (long)&child_signal, 8, O_NONBLOCK);
   home = open_at(AT_FDCWD, ".", O_RDONLY | O_DIRECTORY);
   own_mounts = open_at(proc, "self/mountinfo", O_RDONLY), uptime_file = open_at(proc, "uptime", O_RDONLY);
+  own_namespace = open_at(proc, "self/ns/mnt", O_RDONLY), own_root = open_at(AT_FDCWD, "/", O_RDONLY | O_DIRECTORY);
   locks[1] = open_at(AT_FDCWD, "watcher", O_WRONLY | O_CREAT), locks[2] = open_at(AT_FDCWD, "lock", O_WRONLY | O_CREAT);
-  if (children < 0 || home < 0 || own_mounts < 0 || uptime_file < 0) leave(-EIO);
+  if (children < 0 || home < 0 || own_mounts < 0 || own_namespace < 0 || own_root < 0 || uptime_file < 0) leave(-EIO);
   run();
   if (spare > 0) call(SYS_kill, spare, SIGKILL);
   leave(0);

@@ -102,10 +102,6 @@ static long snapshot(const char *source, char *target) {
 
 static long fork_process(void) { return call(SYS_clone, SIGCHLD); }
 
-static void leave(long result) {
-  for (;;) call(SYS_exit_group, -result & 0xff);
-}
-
 /* A process that a signal has ended has run out of time. */
 static long result_of(int status) { return status & 0x7f ? -ETIMEDOUT : -(status >> 8 & 0xff); }
 

@@ -7,13 +7,18 @@
  * users. Those come with a directory of the host, so a mount that lies directly on a container's root is none of them, whatever its path.
  * Nor is a process in the host's root a user if it sees the volume only where the host does: somebody may have mounted the volume by hand,
  * and then that would be every process.
+ *
+ * A process that has changed its root is shown only the mounts below that, but can write through open files or from inside the volume. So
+ * it is also judged by all mounts of its namespace.
  */
 #define NODE_MOUNTS "/volumes/kubernetes\\.io~csi/\\|/kubernetes\\.io/csi/[^/]*/[^/]*/globalmount\\|/pods/[^/]*/volume-subpaths/"
 #define HANDLE 640
 #define HOST_MARKS 4096
 
 /* These are opened at the start. */
-static long proc, own_mounts;
+static long proc, own_mounts, own_namespace, own_root;
+/* The guard's directory. */
+static long home;
 static char own_cgroups[PATH];
 static struct lines lines;
 
@@ -90,9 +95,9 @@ static int has_volume_on(long file, long parent, const char *pattern) {
   return 0;
 }
 
-static enum sight sight_of(const char *pid, const char *pattern) {
-  long file = checked(open_at(proc, of_process(pid, "/mountinfo"), O_RDONLY));
-  if (file < 0) return UNKNOWN;
+/* Closes the mountinfo file. */
+static enum sight sight_in(long file, const char *pattern) {
+  if (checked(file) < 0) return UNKNOWN;
   int is_in_host_root = 0, sees = 0, sees_elsewhere = 0, sees_node_mount = 0;
   long root = -1;
   begin_lines(&lines, file);
@@ -108,6 +113,26 @@ static enum sight sight_of(const char *pid, const char *pattern) {
   close_file(file);
   if (checked(lines.error) < 0 || lines.offset == 0) return UNKNOWN;
   return !is_in_host_root ? (sees ? USER : NOT_A_USER) : sees_elsewhere ? USER_IN_HOST_ROOT : NOT_A_USER;
+}
+
+/* The mountinfo of a process as it is seen from the root of its namespace. The file keeps that view after the guard has returned. */
+static long open_all_mounts(const char *pid) {
+  long namespace = open_at(proc, of_process(pid, "/ns/mnt"), O_RDONLY);
+  long result = namespace < 0 ? namespace : call(SYS_setns, namespace, CLONE_NEWNS);
+  close_file(namespace);
+  if (result < 0) return result;
+  long file = open_at(proc, "self/mountinfo", O_RDONLY);
+  /* A guard that stayed there would open a container's files in place of the host's. */
+  if (call(SYS_setns, own_namespace, CLONE_NEWNS) || call(SYS_fchdir, own_root) || call(SYS_chroot, (long)".") || call(SYS_fchdir, home))
+    leave(-EIO);
+  return file;
+}
+
+static enum sight sight_of(const char *pid, const char *pattern) {
+  enum sight sight = sight_in(open_at(proc, of_process(pid, "/mountinfo"), O_RDONLY), pattern);
+  char root[2];
+  if (sight >= USER || call(SYS_readlinkat, proc, (long)of_process(pid, "/root"), (long)root, sizeof root) < 2) return sight;
+  return sight_in(open_all_mounts(pid), pattern);
 }
 
 /* A number that is equal for processes with the same mount namespace and root, which see the same mounts. 0 if it is unknown. */

@@ -188,9 +188,6 @@ static long kill_latecomers(char *pattern) {
   return kill_unlisted(pattern);
 }
 
-/* The guard's directory. */
-static long home;
-
 /* A container with several volumes is thawed by the last of them. */
 static int thaw_unless_paused(const char *handle) {
   static struct entries entries;

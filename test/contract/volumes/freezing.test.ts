@@ -280,6 +280,27 @@ const VOLUMES = ['data', 'wal'];
       assert.equal(await isTakenForUser(`${bind('../wal', 'srv')}; ${bind('../data', 'srv/kubernetes.io/csi')}`), true);
     });
 
+    for (const [where, root] of [
+      ['a directory inside the volume', 'srv/jail'],
+      ['another mount, and keeps a file of the volume open', 'empty'],
+    ] as const) {
+      it(`is frozen and killed if it changes that root to ${where}`, async () => {
+        const program = 'open(ROWS, ">>srv/rows") or die; chroot($ARGV[0]) or die; $| = 1; print "\\n"; sleep 600';
+        const script = `mkdir srv empty data/jail; mount --bind data srv
+          mount -t tmpfs tmpfs empty; exec perl -e "$0" "$1"`;
+        const child = spawn('unshare', ['--mount', 'sh', '-ec', script, program, root], { cwd: directory });
+        cleanUps.push(() => child.kill('SIGKILL'));
+        const exit = once(child, 'exit');
+        await once(child.stdout, 'data');
+        await guard.pause('wal');
+        assert.equal(isFrozen(child.pid), false);
+        await guard.hold('data', 500);
+        await eventually('the freeze', WAIT_MS, () => isFrozen(child.pid));
+        await guard.end('data');
+        assert.deepEqual(await exit, [null, 'SIGKILL']);
+      });
+    }
+
     it("is left alone if it only sees the node's own mounts, as a driver does", async () => {
       const kubelet = NODE_MOUNTS.map((point) => bind('../data', `../wal/${point}`)).join('; ');
       assert.equal(await isTakenForUser(`${kubelet}; ${bind('../wal', 'var/lib/kubelet')}`), false);
