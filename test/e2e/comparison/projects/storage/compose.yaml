@@ -19,7 +19,7 @@ services:
           source: ./empty,
           target: /data/empty,
           bind: { create_host_path: true },
-          x-skein: { size: 100m, storage_class: skein-local, backup: true, points: false },
+          x-skein: { size: 100m, storage_class: skein-local, backup: true, points: false, max_loss: 0s },
         }
       - ./site:/data/site
       - { type: tmpfs, target: /data/memory, tmpfs: { size: 2m } }
@@ -43,7 +43,11 @@ services:
       - { type: volume, source: outer, target: /data/outer, read_only: true }
 volumes:
   named:
-    { name: custom, driver: local, x-skein: { size: 100m, storage_class: skein-local, backup: true, points: true } }
+    {
+      name: custom,
+      driver: local,
+      x-skein: { size: 100m, storage_class: skein-local, backup: true, points: true, max_loss: 0s },
+    }
   bare:
   outer:
   foreign: { external: true }
