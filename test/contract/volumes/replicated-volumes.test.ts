@@ -269,6 +269,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       await start(last, '3.9');
       assert.deepEqual([await b.load('loaded'), await a.load('loaded')], [409, 204]);
       await givenBack();
+      await site.until('its copy is replaced', () => notes()[BEHIND] === undefined);
       await b.volumes.leases.acquire('data');
       assert.equal(await b.read(), 'loaded');
       assert.deepEqual(await b.trashed(), ['DivergedCopy: from before']);
