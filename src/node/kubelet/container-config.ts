@@ -131,6 +131,7 @@ async function mountsOf(context: ConfigContext, env: Environment): Promise<Mount
     }
     const volume = context.volumes.get(mount.name);
     if (!volume) throw new ContainerConfigError(`cannot find volume "${mount.name}" to mount into container`);
+    if (volume.refusal) throw new ContainerConfigError(volume.refusal);
     const hostPath = await sourcePath(context, volume, mount, index, env);
     if (!volume.readOnly && !volume.isUnmanaged) await giveToOwner(context.pod, mount, hostPath);
     mounts.push({

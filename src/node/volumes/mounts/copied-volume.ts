@@ -13,7 +13,7 @@ import { relativeSegments } from '../safe-paths.js';
 import { VolumeError } from '../volume-error.js';
 
 /** Files that came in parts as whole ones. */
-function joined(payload: ReadonlyMap<string, FilePayload>): Map<string, FilePayload> {
+export function joined(payload: ReadonlyMap<string, FilePayload>): Map<string, FilePayload> {
   const files = new Map(payload);
   for (const [name, first] of files) {
     const parts = [first.data];

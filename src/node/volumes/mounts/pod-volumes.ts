@@ -7,10 +7,13 @@
 import { chmod, chown, lstat, mkdir, open, readdir, readFile } from 'node:fs/promises';
 import { dirname, join, normalize } from 'node:path';
 import { ifMissing, unlessMissing } from '../../../base/expected-errors.js';
+import { KeyedMutex } from '../../../base/keyed-mutex.js';
+import { errorText } from '../../../base/log.js';
 import { runOrThrow } from '../../../platform/host/command.js';
 import { launchedCommand } from '../../../platform/host/launcher.js';
 import type { Stored } from '../../../api/object.js';
 import { annotatedList, COPIED_VOLUMES } from '../../../api/skein/docker-annotations.js';
+import { MERGE_REFUSED, mergesOf, type Merge } from '../../../api/skein/merged-files.js';
 import { parseQuantity } from '../../../api/quantity.js';
 import type { Pod, Volume } from '../../../api/types/core-v1.js';
 import { writePayload, writeWithMode } from './atomic-writer.js';
@@ -36,6 +39,8 @@ export interface MountedVolume {
   readonly isUnmanaged?: true;
   /** Where a kubelet has this volume, below the pod's `volumes`: see {@link KubeletView}. */
   readonly kubeletPath?: string;
+  /** Why no container may start with it yet. */
+  readonly refusal?: string;
 }
 
 /** One `volumeMounts` entry with a `subPath`. */
@@ -124,6 +129,8 @@ export function localVolumePath(podDirectory: string, volume: Volume): string | 
 }
 
 export class PodVolumes implements PodFiles {
+  private readonly merging = new KeyedMutex();
+
   constructor(
     private readonly deps: PodVolumesDeps,
     private readonly options: PodVolumesOptions,
@@ -142,9 +149,10 @@ export class PodVolumes implements PodFiles {
   async mount(pod: Stored<Pod>, facts: DownwardFacts): Promise<ReadonlyMap<string, MountedVolume>> {
     const mounted = new Map<string, MountedVolume>();
     let failure: VolumeError | undefined;
+    const merges = mergesOf(pod.metadata);
     for (const volume of pod.spec?.volumes ?? []) {
       // The runtime mounts it for each container.
-      if (volume.image) continue;
+      if (volume.image || merges.some(({ source }) => source === volume.name)) continue;
       if (failure && !(volume.projected ?? volume.configMap ?? volume.secret ?? volume.downwardAPI)) continue;
       try {
         const mount = () => this.mountOne(pod, volume, facts);
@@ -156,6 +164,11 @@ export class PodVolumes implements PodFiles {
       }
     }
     if (failure) throw failure;
+    for (const merge of merges) {
+      const target = mounted.get(merge.target);
+      const refusal = target && (await this.merge(pod, merge, target, facts));
+      if (target && refusal) mounted.set(merge.target, { ...target, refusal });
+    }
     const places = [...mounted.values()].flatMap(({ path, kubeletPath }) =>
       kubeletPath ? [[kubeletPath, path] as const] : [],
     );
@@ -241,6 +254,31 @@ export class PodVolumes implements PodFiles {
 
   async known(): Promise<string[]> {
     return readdir(join(this.options.root, 'pods')).catch(ifMissing([]));
+  }
+
+  /** Once for each pod, before any of its containers has the claim. Resolves with the reason if it refuses. */
+  private async merge(pod: Stored<Pod>, merge: Merge, target: MountedVolume, facts: DownwardFacts) {
+    const { uid, namespace } = pod.metadata;
+    const done = join('merged', pathSegment('volume name', merge.target));
+    if (await this.read(uid, done)) return undefined;
+    const volumeOf = (name: string) => pod.spec?.volumes?.find((one) => one.name === name);
+    const [source, claim] = [volumeOf(merge.source), volumeOf(merge.target)?.persistentVolumeClaim?.claimName];
+    if (!source?.projected || !claim || target.readOnly || target.isUnmanaged || pod.spec?.hostUsers === false)
+      return `${MERGE_REFUSED}: the node writes to no such volume as ${merge.target}; give its mount x-skein: {storage_class: skein-replicated}`;
+    const { objects, tokens } = this.deps;
+    try {
+      const payload = await payloadOf(source, { pod, objects, facts, tokens, present: async () => undefined });
+      const { mergeFiles } = await import('./merged-volume.js');
+      const refusal = await this.merging.take(`${namespace}/${claim}`, () =>
+        mergeFiles(target.path, pod, merge, payload ?? new Map()),
+      );
+      if (!refusal) await this.write(uid, done, 'true', 0o600, { flush: true });
+      return refusal;
+    } catch (error) {
+      throw new VolumeError(`MountVolume.SetUp failed for volume "${merge.target}" : ${errorText(error)}`, {
+        cause: error,
+      });
+    }
   }
 
   private async mountOne(pod: Stored<Pod>, volume: Volume, facts: DownwardFacts): Promise<MountedVolume> {
