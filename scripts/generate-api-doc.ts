@@ -87,8 +87,8 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
     "`patch` on the namespace's `deployments`, or `list` on its `secrets` for `versions`. The command uses the request's bearer token",
   ],
   'POST project-data/*': [
-    "`project-data/NAMESPACE/ACTION` lists, takes, drops, copies or rewinds to [points](../storage/rewind.md), and lists or restores the namespace's entries of the trash",
-    "on the namespace's `persistentvolumeclaims`: `list` for `points` and `trash`, `patch` for `take`, and `delete` for `rewind`, `copy`, `drop` and `restore`",
+    "`project-data/NAMESPACE/ACTION` lists, takes, drops, copies, compares with or rewinds to [points](../storage/rewind.md), and lists or restores the namespace's entries of the trash",
+    "on the namespace's `persistentvolumeclaims`: `list` for `points` and `trash`, `patch` for `take` and `changed`, and `delete` for `rewind`, `copy`, `drop` and `restore`",
   ],
   'GET chaos': ['what `skein chaos` may do to that peer'],
   'POST chaos': ['kills, pauses or isolates that peer; 403 unless it runs with `--chaos`'],

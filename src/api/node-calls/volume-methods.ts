@@ -116,6 +116,14 @@ export const VOLUME_METHODS = {
     parameters: { volume: name, toMs: number, orCopy: optional(flag), as: name, bytes: number },
     result: { status: 204 },
   },
+  /** Lists the volumes whose files services may have changed since their point of that time. */
+  'points.changed': {
+    ...COPY,
+    ...POINTS,
+    route: 'POST /skein/v1/points/changed',
+    parameters: { volumes: listOf(name), atMs: number },
+    result: { json: listOf(name) },
+  },
   'points.drop': {
     ...COPY,
     ...POINTS,

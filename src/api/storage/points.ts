@@ -15,6 +15,7 @@ export const PROJECT_DATA_PATH = '/skein/v1/project-data';
 export const DATA_ACTIONS = {
   points: 'list',
   take: 'patch',
+  changed: 'patch',
   rewind: 'delete',
   copy: 'delete',
   drop: 'delete',

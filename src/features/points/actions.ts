@@ -136,6 +136,17 @@ async function take(scope: Scope, body: Buffer) {
   return { atMs, ...outcome };
 }
 
+async function changed(scope: Scope, body: Buffer) {
+  const { claims, atMs } = parsed(body, { claims: listOf(text), atMs: time });
+  const all = await locate(scope);
+  const located = [...new Set(claims)].map((name) => named(all, name));
+  const answers = byNode(located).map(async ([node, group]) => {
+    if (group.some(({ place }) => place.isCopy || !place.isReady)) throw badRequest(`node ${node} is not ready`);
+    return claimsAmong(group, await scope.calls.call(node, 'points.changed', { volumes: volumesOf(group), atMs }));
+  });
+  return { changed: (await Promise.all(answers)).flat() };
+}
+
 async function rewind(scope: Scope, body: Buffer) {
   const { targets, atMs, version: mark } = parsed(body, { targets: listOf(target), atMs: time, version });
   if (new Set(targets.map(({ claim }) => claim)).size < targets.length) throw badRequest('a claim is named twice');
@@ -192,6 +203,7 @@ async function drop(scope: Scope, claims: readonly string[]) {
 const ACTIONS: Readonly<Record<DataAction, (scope: Scope, body: Buffer) => Promise<unknown>>> = {
   points: (scope, body) => listPoints(scope, parsed(body, { withSizes: optional(flag) }).withSizes === true),
   take,
+  changed,
   rewind,
   copy(scope, body) {
     const { from, namespace, claim } = parsed(body, { from: target, namespace: text, claim: text });

@@ -103,6 +103,15 @@ export class PoolPointDisk implements PointDisk {
     );
   }
 
+  /** Unlike {@link isUnchangedSince}, it looks at the files, and leaves out those that the project has brought. */
+  async hasChangedFiles(point: Point): Promise<boolean> {
+    const path = await this.deps.pool.find(point.volume);
+    if (path === undefined) return true;
+    if (await this.isUnchangedSince(point)) return false;
+    const { hasChangedFiles } = await import('./tree-changes.js');
+    return hasChangedFiles(await this.pathOf(point), path);
+  }
+
   async send(point: Point, base: SnapshotNumber, signal: AbortSignal): Promise<Readable> {
     const named = { volume: nameOf(point), number: ONLY };
     return (await this.deps.snapshots()).sendAgainst(named, { volume: point.volume, number: base }, signal);

@@ -79,6 +79,15 @@ export function pointHandlers({
         if (!(await pool.find(as))) await disk.copy(await rewinder.sourceOf(volume, toMs, orCopy), as, bytes);
       });
     },
+    async 'points.changed'({ volumes: names, atMs }) {
+      const changed: string[] = [];
+      for (const volume of names) {
+        const point = (await points.of(volume)).find((one) => one.atMs === atMs);
+        if (!point) throw new Refused(`the volume ${volume} has no point of ${pointText(checkedTime(atMs))}`);
+        if (await disk.hasChangedFiles(point)) changed.push(volume);
+      }
+      return changed;
+    },
     async 'points.drop'({ volumes: names }) {
       for (const volume of names) await points.drop(volume);
     },

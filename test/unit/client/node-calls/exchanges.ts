@@ -83,6 +83,7 @@ export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
     ...answers('[]'),
   },
   'points.copy': { ...posts('points/copy', { volume: 'data', toMs: 5, as: 'then', bytes: 9 }), ...succeeds(204) },
+  'points.changed': { ...posts('points/changed', { volumes: ['data'], atMs: 5 }), ...answers('["data"]') },
   'points.drop': { ...posts('points/drop', { volumes: ['data'] }), ...succeeds(204) },
   'points.names': {
     parameters: { volume: 'data' },
