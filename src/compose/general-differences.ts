@@ -8,6 +8,7 @@ import type { Deployment } from '../api/types/apps-v1.js';
 import type { PodTemplateSpec } from '../api/types/core-v1.js';
 import { pathBelow } from './translate/attach.js';
 import type { ServicePlan, Translation } from './translate/translate.js';
+import type { Warning } from './warnings.js';
 
 const templateOf = ({ workload }: ServicePlan) => (workload.spec as { template: PodTemplateSpec }).template;
 
@@ -37,7 +38,7 @@ const hasStableName = ({ objects }: ServicePlan) =>
   objects.some((one) => one.metadata.annotations?.[ALL_PORTS] !== undefined && !memberOf(one)?.isDirect);
 
 /** Only what applies to the project. */
-export function generalDifferences({ services }: Translation): string[] {
+export function generalDifferences({ services }: Translation): Warning {
   const mounts = services.flatMap(mountsOf);
   const singles = (strategy: string) =>
     services
@@ -55,7 +56,7 @@ export function generalDifferences({ services }: Translation): string[] {
     [mounts.some((one) => one.isUnnamed), 'anonymous volumes and VOLUMEs are used again after down'],
     [mounts.some((one) => one.isUnnamed && one.isInner), 'a VOLUME inside another volume is part of that one'],
     [
-      mounts.some((one) => !one.readOnly && (one.isCopied ? !one.subPath : one.persistentVolumeClaim)),
+      mounts.some((one) => !one.readOnly && one.persistentVolumeClaim),
       'every user may write to a mounted directory that the image lacks',
     ],
     [
@@ -78,5 +79,6 @@ export function generalDifferences({ services }: Translation): string[] {
         'or its replicas look for each other, give it x-skein: {addresses: containers}',
     ],
   ];
-  return ['Warning: unlike in Docker,', ...differences.filter(([applies]) => applies).map(([, text]) => `    ${text}`)];
+  const details = differences.filter(([applies]) => applies).map(([, text]) => text);
+  return { kind: 'difference', text: 'unlike in Docker,', details };
 }

@@ -26,11 +26,17 @@ export class NoProjectError extends ComposeError {}
 
 export const errorAt = (at: Place, text: string): ComposeError => new ComposeError(located(at, text));
 
+/**
+ * - `data`: data may be lost, or a service may start without it, where Docker would keep it.
+ * - `exposure`: something may be reachable that Docker would keep closed.
+ * - `difference`: anything else. What the user has asked for by name is a difference too.
+ */
+export type WarningKind = 'data' | 'exposure' | 'difference';
+
 export interface Subject {
   /** The key that it is about, such as `services.web.logging`. The text begins with it. */
   readonly key?: string;
-  /** Data may be lost, or not be where the user expects it. */
-  readonly isAboutData?: boolean;
+  readonly kind: WarningKind;
 }
 
 export type Warn = (at: Place, text: string, subject?: Subject) => void;

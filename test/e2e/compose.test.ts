@@ -25,7 +25,7 @@ services:
     command: [sh, -c, '[ "$$MODE" != broken ] || { echo no such mode; exit 3; }; exec httpd -f -p 80 -h /site', '$$(MODE) $$$$']
     environment: [MODE]
     ports: ['8080:80']
-    volumes: [./site:/site]
+    volumes: [./site:/site:ro]
     secrets: [key]
     depends_on: {${store}: {condition: service_healthy}}
     stop_grace_period: 1s
@@ -82,8 +82,11 @@ describe('a Compose project', function () {
     assert.equal(await kubectl('exec', 'my-store-0', '--', 'sh', '-c', script), '70\n70:71\n70:71\n');
   });
 
-  it('has secrets, and writable copies of project files', async () => {
-    assert.equal(await inWeb('touch /site/new && test ! -L /site/index.html && cat /run/secrets/key'), 'hidden');
+  it('has secrets, and copies of project files', async () => {
+    assert.equal(
+      await inWeb('test -f /site/index.html && test ! -L /site/index.html && cat /run/secrets/key'),
+      'hidden',
+    );
   });
 
   it("runs a one-off command with a service's volume and user, and passes on its output and the end of its input", async () => {

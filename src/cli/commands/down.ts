@@ -1,7 +1,7 @@
 /** `skein down`: deletes what `skein up` created. The namespace stays, since others may have put things into it. */
 import type { Command } from 'commander';
 import { down } from '../../compose/deploy/lifecycle.js';
-import { addProjectOptions, stopTimeOption } from '../compose/project-flags.js';
+import { acceptOption, addProjectOptions, stopTimeOption } from '../compose/project-flags.js';
 import { lifecycleAction } from '../compose/session.js';
 import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -15,6 +15,7 @@ export function configure(command: Command, context: CliContext): void {
     .option('-v, --volumes', 'Also delete named and anonymous volumes, but no external ones or project directories')
     .option('--remove-orphans', 'Also remove services that were deployed from other files')
     .option('--timeout <duration>', 'How long pods may take to stop', '5m')
+    .addOption(acceptOption())
     .option('--discard-container-data', 'Delete containers although they hold data that is in no volume')
     .addOption(stopTimeOption());
   addConnectionOptions(command).action(lifecycleAction(down, context));

@@ -1,7 +1,7 @@
 /** `skein restart`: replaces the pods of Compose services as an update would. */
 import type { Command } from 'commander';
 import { restart } from '../../compose/deploy/lifecycle.js';
-import { addProjectOptions, stopTimeOption } from '../compose/project-flags.js';
+import { acceptOption, addProjectOptions, stopTimeOption } from '../compose/project-flags.js';
 import { lifecycleAction } from '../compose/session.js';
 import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -13,6 +13,7 @@ export function configure(command: Command, context: CliContext): void {
     )
     .argument('[services...]', 'The services (default: all but those that run to completion)')
     .option('--timeout <duration>', 'How long services may take to become healthy', '5m')
+    .addOption(acceptOption())
     .option('--discard-container-data', 'Delete containers although they hold data that is in no volume')
     .addOption(stopTimeOption());
   addConnectionOptions(command).action(lifecycleAction(restart, context));

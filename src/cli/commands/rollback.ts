@@ -1,7 +1,7 @@
 /** `skein rollback`: returns a Compose project to its previous successful deployment, with `--data` also its data. */
 import type { Command } from 'commander';
 import { rollback, type RollbackRequest } from '../../compose/deploy/rollback.js';
-import { addProjectOptions, repeated } from '../compose/project-flags.js';
+import { acceptOption, addProjectOptions, repeated } from '../compose/project-flags.js';
 import { openSession, type SessionFlags } from '../compose/session.js';
 import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -19,6 +19,7 @@ export function configure(command: Command, context: CliContext): void {
     .option('--dry-run', 'Show the changes, and change nothing')
     .option('--rerun <service>', 'Run this Job again although it may overwrite data; repeatable', repeated)
     .option('--timeout <duration>', 'How long services may take to become healthy', '5m')
+    .addOption(acceptOption())
     .option('--discard-container-data', 'Replace containers although they hold data that is in no volume');
   addConnectionOptions(command).action(async (flags: SessionFlags & RollbackRequest & { data?: true; yes?: true }) => {
     const approveData = flags.data && ((question: string) => confirm(question, flags, context));

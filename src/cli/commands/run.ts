@@ -12,6 +12,7 @@ import { OneOffSession } from '../compose/operations/one-off-session.js';
 import { setUp, type Setup } from '../../compose/deploy/one-off-setup.js';
 import { oneOffObjects, oneOffPod, withOverrides } from '../../compose/deploy/one-off.js';
 import {
+  acceptOption,
   addProjectOptions,
   ignoreFlags,
   repeated,
@@ -69,6 +70,7 @@ export function configure(command: Command, context: CliContext): void {
     .option('--name <name>', "The pod's name")
     .option('--no-deps', 'Do not start the services that it depends on')
     .option('--build', 'Build the image even if one is deployed')
+    .addOption(acceptOption())
     .option('--storage-class <name>', 'Storage class of new volumes', DEFAULT_STORAGE_CLASS)
     .option('--timeout <duration>', 'How long the container and its dependencies may take to start', '5m');
   ignoreFlags(command, '--quiet-pull');

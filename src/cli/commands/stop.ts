@@ -1,7 +1,7 @@
 /** `skein stop`: ends the pods of Compose services, and keeps everything else. */
 import type { Command } from 'commander';
 import { stop } from '../../compose/deploy/lifecycle.js';
-import { addProjectOptions, stopTimeOption } from '../compose/project-flags.js';
+import { acceptOption, addProjectOptions, stopTimeOption } from '../compose/project-flags.js';
 import { lifecycleAction } from '../compose/session.js';
 import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -13,6 +13,7 @@ export function configure(command: Command, context: CliContext): void {
     )
     .argument('[services...]', 'The services (default: all)')
     .option('--timeout <duration>', 'How long pods may take to stop', '5m')
+    .addOption(acceptOption())
     .option('--discard-container-data', 'Delete containers although they hold data that is in no volume')
     .addOption(stopTimeOption());
   addConnectionOptions(command).action(lifecycleAction(stop, context));

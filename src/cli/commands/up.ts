@@ -1,5 +1,6 @@
 /** `skein up`: deploys a Compose project, or brings a deployed one up to date. */
 import { Option, type Command } from 'commander';
+import { announce } from '../../compose/deploy/acceptance.js';
 import { ReportedError } from '../../compose/deploy/environment.js';
 import { chosenExposure, missingLabels, type ExposureFlags } from '../../compose/deploy/exposure.js';
 import { namespaceObject } from '../../compose/deploy/project-client.js';
@@ -12,7 +13,14 @@ import { objectsOf, translate } from '../../compose/translate/translate.js';
 import { Warnings } from '../../compose/warnings.js';
 import { addBuildOptions, type BuildFlags } from '../compose/build-flags.js';
 import { dockerDataFor } from '../compose/import/leftovers.js';
-import { addProjectOptions, ignoreFlags, repeated, stopTimeOption, timeoutOf } from '../compose/project-flags.js';
+import {
+  acceptOption,
+  addProjectOptions,
+  ignoreFlags,
+  repeated,
+  stopTimeOption,
+  timeoutOf,
+} from '../compose/project-flags.js';
 import { diskFiles, explained, namespaceOf, printWarnings, projectWith } from '../compose/project.js';
 import { openSession, sourceOf, type SessionFlags } from '../compose/session.js';
 import { addConnectionOptions } from '../connection.js';
@@ -68,6 +76,7 @@ export function configure(command: Command, context: CliContext): void {
     .option('--pull [always]', 'Pull all images, and update the services whose tags have moved')
     .option('--import', "First copy the project's volumes and data directories from Docker on this machine")
     .option('--allow-missing-data', 'Import although a volume has no source, or one with files is left behind')
+    .addOption(acceptOption())
     .option('--discard-container-data', 'Replace containers although they hold data that is in no volume')
     .option('--rollback', 'Take a failed update back although it may have migrated data')
     .option('--no-rollback', 'Leave a failed update in place')
@@ -143,7 +152,17 @@ async function run(services: readonly string[], flags: Flags, context: CliContex
     undo: flags.rollback === undefined ? 'if-safe' : flags.rollback ? 'always' : 'never',
     pull: flags.pull === true || flags.pull === 'always' || undefined,
     removeOrphans: flags.removeOrphans ?? /^(1|true)$/i.test(project.lookup('COMPOSE_REMOVE_ORPHANS') ?? ''),
-    importer: imports && (({ client }) => new imports.Import({ client, context, project, flags, timeoutMs })),
+    importer:
+      imports &&
+      ((held) =>
+        new imports.Import({
+          client: held.client,
+          announce: (found) => announce(held, found),
+          context,
+          project,
+          flags,
+          timeoutMs,
+        })),
     dockerData: async (claims) => (imports ? [] : dockerDataFor(project, claims, context)),
   };
   try {

@@ -42,6 +42,9 @@ export function ignoreFlags(command: Command, ...flags: string[]): void {
   for (const flag of flags) command.addOption(new Option(flag).hideHelp());
 }
 
+export const acceptOption = (): Option =>
+  new Option('--accept', 'Go on despite the warnings about data and exposure; the project remembers them');
+
 export const stopTimeOption = (): Option => new Option('-t <seconds>').hideHelp();
 
 export const namesProject = ({ file, projectName, projectDirectory, envFile }: ProjectFlags): boolean =>

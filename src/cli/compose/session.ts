@@ -15,6 +15,7 @@ import { diskFiles, explained, loadProject } from './project.js';
 
 export interface SessionFlags extends ProjectFlags {
   readonly timeout: string;
+  readonly accept?: true;
   /** Docker's time for a container to stop. */
   readonly t?: string;
 }
@@ -23,7 +24,7 @@ export async function openSession(flags: SessionFlags, context: CliContext, proj
   const timeoutMs = timeoutOf(flags);
   if (flags.t !== undefined) context.stderr.write('Warning: -t has no effect; set stop_grace_period in the file\n');
   const deployed = await openProject(project ? { ...flags, projectName: project.name } : flags, context);
-  const session: Session = { ...environmentOf(context), client: deployed.client, timeoutMs };
+  const session: Session = { ...environmentOf(context), client: deployed.client, timeoutMs, accepts: flags.accept };
   return { deployed, session };
 }
 

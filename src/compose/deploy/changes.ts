@@ -2,11 +2,11 @@
 import { isRecord } from '../../base/is-record.js';
 import { sameJson } from '../../base/same-json.js';
 import { BACKUP_ANNOTATION } from '../../api/backups/resources.js';
-import { FILE_PART } from '../../api/skein/docker-annotations.js';
 import type { KubeObject, Stored } from '../../api/object.js';
 import type { ConfigMap, Container, PersistentVolumeClaim, PodTemplateSpec } from '../../api/types/core-v1.js';
 import { isBlank, requestedBytes } from '../translate/claims.js';
 import {
+  FILES_ANNOTATION,
   IMAGES_ANNOTATION,
   ORIGIN_ANNOTATION,
   REPLACED_JOB_ANNOTATION,
@@ -17,6 +17,7 @@ import { identityOf, objectsOf, type Translation } from '../translate/translate.
 import { fieldLine, type ShownField } from '../../base/field-changes.js';
 import { printable } from '../../base/printable.js';
 import { refuseUnfinished } from './import-marks.js';
+import { mountedFiles } from './mounted-files.js';
 import { isClaim, isRestored, type ProjectClient } from './project-client.js';
 import { DeployError, refuse } from './environment.js';
 
@@ -159,24 +160,16 @@ export async function planChanges(
 
 /** The variables and files of a workload, each with a text that changes when it does. */
 function contentsOf(workload: KubeObject, objects: ReadonlyMap<string, KubeObject>): Map<string, string | undefined> {
-  const dataOf = (kind: string, name = '') => {
-    const { data, binaryData } = (objects.get(`${kind}/${name}`) ?? {}) as ConfigMap;
-    return new Map(Object.entries({ ...data, ...binaryData }));
-  };
-  const { volumes = [] } = templateOf(workload)?.spec ?? {};
+  const dataOf = (kind: string, name = '') => (objects.get(`${kind}/${name}`) ?? {}) as ConfigMap;
   const contents = new Map<string, string | undefined>();
   for (const container of containersOf(workload)) {
     const owner = container.name === serviceOf(workload) ? '' : ` of ${container.name}`;
-    for (const [name, value] of dataOf('secret', container.envFrom?.[0]?.secretRef?.name))
+    for (const [name, value] of Object.entries(dataOf('secret', container.envFrom?.[0]?.secretRef?.name).data ?? {}))
       contents.set(`variable ${name}${owner}`, value);
-    for (const { name, mountPath, subPath } of container.volumeMounts ?? []) {
-      for (const { secret, configMap } of volumes.find((one) => one.name === name)?.projected?.sources ?? []) {
-        const data = secret ? dataOf('secret', secret.name) : dataOf('configmap', configMap?.name);
-        for (const { key, path, mode } of (secret ?? configMap)?.items ?? []) {
-          const file = `file ${subPath ? mountPath : `${mountPath}/${path.split(FILE_PART, 1)[0]}`}${owner}`;
-          contents.set(file, `${contents.get(file)} ${mode} ${data.get(key)}`);
-        }
-      }
+    for (const { path, mode, object } of mountedFiles(templateOf(workload) ?? {}, container)) {
+      const file = `file ${path}${owner}`;
+      const { data, binaryData } = dataOf(object.kind.toLowerCase(), object.name);
+      contents.set(file, `${contents.get(file)} ${mode} ${data?.[object.key] ?? binaryData?.[object.key]}`);
     }
   }
   return contents;
@@ -194,7 +187,8 @@ function details({ wanted, live, fields }: Change, objects: ReadonlyMap<string, 
     .filter((name) => old.get(name) !== now.get(name))
     .map((name) => `${old.has(name) ? (now.has(name) ? '~' : '-') : '+'} ${name}`);
   const isCovered = ({ path }: ShownField) =>
-    [VERSION_ANNOTATION, IMAGES_ANNOTATION].some((key) => path.endsWith(key)) || /\.(envFrom|projected)/.test(path);
+    [VERSION_ANNOTATION, IMAGES_ANNOTATION, FILES_ANNOTATION].some((key) => path.endsWith(key)) ||
+    /\.(envFrom|projected)/.test(path);
   const others = fields
     .filter((field) => !isCovered(field))
     .map((field) => ({ ...field, path: field.path.replace('spec.template.spec.', '') }));

@@ -4,10 +4,12 @@
  * removes the container. Where it cannot, the user must ask for their loss.
  */
 import type { KubeObject, Stored } from '../../api/object.js';
+import { annotatedList, COPIED_VOLUMES } from '../../api/skein/docker-annotations.js';
 import type { Container, Pod } from '../../api/types/core-v1.js';
 import { recordedImages } from '../translate/images.js';
 import { IMAGES_ANNOTATION, objectName } from '../translate/names.js';
 import type { ServicePlan, Translation } from '../translate/translate.js';
+import { aboutData, type Warning } from '../warnings.js';
 import { containersOf, serviceOf, templateOf } from './changes.js';
 import { editsOf } from './edits.js';
 import { inspectImages, inspectionSpec, type Inspection } from './inspection.js';
@@ -66,7 +68,17 @@ export const trashNotice = ({ service, paths }: Loss): string =>
   `${service}: what it wrote to ${paths?.join(', ') ?? UNKNOWN_PATHS} is in no volume, so its next container starts empty; ` +
   'the data goes to the trash, see skein volume trash list';
 
-export const trashText = (loss: Loss): string => `Warning about data: ${trashNotice(loss)}`;
+/** Up to 0.5.0, a pod got a writable copy of the project's files, which is lost with the pod. */
+export function copyWarnings(workload: KubeObject, pods: readonly Stored<Pod>[]): Warning[] {
+  const copied = annotatedList(templateOf(workload)?.metadata ?? {}, COPIED_VOLUMES);
+  return containersOf(workload).flatMap(({ name: service, volumeMounts = [] }) => {
+    const paths = volumeMounts.filter((one) => copied.includes(one.name) && !one.readOnly).map((one) => one.mountPath);
+    const text =
+      `${service} loses what it wrote to its copy of ${paths.join(', ')}; ` +
+      `to keep a file, save it into the project with skein exec -T ${service} cat FILE`;
+    return paths.length > 0 && runningPods(service, pods).length > 0 ? [aboutData(text)] : [];
+  });
+}
 
 const isEarlier = ({ metadata }: KubeObject) => metadata.annotations?.[IMAGES_ANNOTATION] === undefined;
 const runs = ({ image = '' }: Container, reference: string) => image === reference || image.startsWith(`${reference}@`);

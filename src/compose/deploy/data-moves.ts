@@ -117,9 +117,7 @@ export async function restoreClaim(
     .toSorted((a, b) => Number(b.volume.slice(prefix.length)) - Number(a.volume.slice(prefix.length)));
   const live = (await client.find(wanted)) as PersistentVolumeClaim | undefined;
   if (!entry && !live)
-    report.warning(
-      printable(`Warning about data: ${move.node} has kept no files of ${move.service}, so it starts empty`) + '\n',
-    );
+    report.warning(printable(`Warning: ${move.node} has kept no files of ${move.service}, so it starts empty`) + '\n');
   if (!entry) return void (live ?? (await client.apply(wanted)));
   if (live && trashIdOf(live) !== entry.id) return;
   const { storageClass = '', capacity = '' } = entry.claim ?? {};

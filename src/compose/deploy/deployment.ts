@@ -7,14 +7,14 @@ import type { Pod } from '../../api/types/core-v1.js';
 import { VERSION_ANNOTATION } from '../translate/names.js';
 import type { Home } from '../translate/options.js';
 import { identityOf } from '../translate/translate.js';
-import { serviceOf, storageOf, templateOf } from './changes.js';
+import { serviceOf, templateOf } from './changes.js';
+import { hasData, newCodeIn } from './new-code.js';
 import type { Observed } from './observe.js';
 import { originOf } from './origins.js';
 import { operationsOf, type Plan, type Step } from './plan.js';
 import { ProgressJudge } from './progress.js';
 import { isClaim, isWorkload } from './project-client.js';
 import { restorable } from './restorable.js';
-import { reasonsToStay } from './rules.js';
 import { isChanged, type Touched } from './undo-plan.js';
 import { isSameTemplate } from './versions.js';
 
@@ -140,7 +140,7 @@ function hasSucceeded({ entries, rollouts }: Deployment, observed: Observed): bo
   return entries.every(isWritten) && rollouts.every(isUp);
 }
 
-/** Only its pods show whether a version has worked on its data, and `plan` is about to replace them. */
+/** Only its pods show whether a version has run, and `plan` is about to replace them. */
 function hidesMigration(begun: Deployment, plan: Plan, observed: Observed): boolean {
   const { pods } = observed.machines;
   const replaced = begun.rollouts.filter(
@@ -149,10 +149,8 @@ function hidesMigration(begun: Deployment, plan: Plan, observed: Observed): bool
       !plan.steps.some((one) => isSameTemplate(one.workload, workload)) &&
       observed.existing.some((one) => isSameTemplate(one, workload)),
   );
-  const isUnseen = ({ workload }: Rollouts[number]) =>
-    storageOf(workload).length > 0 &&
-    !pods.some(({ metadata }) => metadata.annotations?.[VERSION_ANNOTATION] === versionOf(workload));
-  return replaced.some(isUnseen) || reasonsToStay(replaced, baselineOf(begun, observed), pods).length > 0;
+  const { existing } = baselineOf(begun, observed);
+  return hasData(existing) && newCodeIn(replaced, existing, observed.existing, pods).length > 0;
 }
 
 /** Whether `plan` continues the interrupted deployment. Otherwise what that has left is what a failure returns to. */

@@ -9,7 +9,7 @@ import { claimsOf, containersOf, isData, serviceOf } from './changes.js';
 import { stopOrder } from './lifecycle-plan.js';
 import type { Observed } from './observe.js';
 import { keysOf, originOf } from './origins.js';
-import { foreignWorkloads, orphanText, volumesIn } from './orphans.js';
+import { foreignWorkloads, orphanWarning, volumesIn } from './orphans.js';
 import { EMPTY_PLAN, removal, type Operation, type Plan } from './plan.js';
 import { isClaim, isWorkload } from './project-client.js';
 
@@ -87,6 +87,6 @@ export function planDown({ existing, machines }: Observed, request: DownRequest)
     // The pods of an earlier release are the only record of where their host paths are.
     before: [{ type: 'record-homes', homes: [] }, { type: 'record-choices' }, ...groups.flatMap(announced)],
     after: lines.map((text) => ({ type: 'say', text })),
-    warnings: foreign.map(orphanText),
+    warnings: foreign.map(orphanWarning),
   };
 }

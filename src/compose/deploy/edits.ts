@@ -3,7 +3,6 @@
  * release and the cluster, and must not decide whether it runs again. Pure.
  */
 import type { KubeObject } from '../../api/object.js';
-import { FILE_PART } from '../../api/skein/docker-annotations.js';
 import type { ConfigMap, Container } from '../../api/types/core-v1.js';
 import { sameJson } from '../../base/same-json.js';
 import { mayHoldData } from '../translate/binds.js';
@@ -11,6 +10,7 @@ import { recordedImages } from '../translate/images.js';
 import { objectName } from '../translate/names.js';
 import { identityOf, type ServicePlan } from '../translate/translate.js';
 import { containersOf, hasFailed, hasFinished, isData, serviceOf, templateOf } from './changes.js';
+import { mountedFiles } from './mounted-files.js';
 import { restorable } from './restorable.js';
 import { originOf, withOrigin } from './origins.js';
 
@@ -27,19 +27,19 @@ function inputsOf(workload: KubeObject, container: Container, objects: readonly 
   };
   const files = new Map<string, string>();
   const storage = new Map<string, string>();
-  for (const { name, mountPath, subPath } of container.volumeMounts ?? []) {
+  for (const { name, mountPath } of container.volumeMounts ?? []) {
     const volume = templateOf(workload)?.spec?.volumes?.find((one) => one.name === name);
     if (volume?.persistentVolumeClaim) storage.set(`claim ${mountPath}`, volume.persistentVolumeClaim.claimName);
     if (volume?.hostPath && mayHoldData(volume.hostPath.path)) storage.set(`path ${mountPath}`, volume.hostPath.path);
-    for (const { secret, configMap } of volume?.projected?.sources ?? []) {
-      const data = secret ? dataOf('Secret', secret.name) : dataOf('ConfigMap', configMap?.name);
-      for (const { key, path } of (secret ?? configMap)?.items ?? []) {
-        const file = subPath ? mountPath : `${mountPath}/${path.split(FILE_PART, 1)[0]}`;
-        // Releases differ in the files with which they keep empty directories.
-        if (data.get(key) && !/\/\.(gitkeep|keep|skein-directory)$/.test(file))
-          files.set(file, `${files.get(file) ?? ''}${data.get(key)}`);
-      }
-    }
+  }
+  const contents = new Map<string, ReadonlyMap<string, string>>();
+  for (const { path, object } of mountedFiles(templateOf(workload) ?? {}, container)) {
+    const id = `${object.kind}/${object.name}`;
+    if (!contents.has(id)) contents.set(id, dataOf(object.kind, object.name));
+    const content = contents.get(id)?.get(object.key);
+    // Releases differ in the files with which they keep empty directories.
+    if (content && !/\/\.(gitkeep|keep|skein-directory)$/.test(path))
+      files.set(path, `${files.get(path) ?? ''}${content}`);
   }
   const variables = Object.fromEntries(dataOf('Secret', container.envFrom?.[0]?.secretRef?.name));
   const image = [...recordedImages([workload])].find(([key]) => objectName(key) === container.name)?.[1];

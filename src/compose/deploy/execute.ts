@@ -1,7 +1,8 @@
 /** The last two steps of every command: its plan is checked against the rules, and carried out. */
-import { printable } from '../../base/printable.js';
+import { aboutData, difference } from '../warnings.js';
+import { announce } from './acceptance.js';
 import { serviceOf } from './changes.js';
-import { lossesOf, trashText, withTrashNodes } from './container-data.js';
+import { copyWarnings, lossesOf, trashNotice, withTrashNodes } from './container-data.js';
 import { refuse, ReportedError } from './environment.js';
 import type { Observed } from './observe.js';
 import { operationsOf, type Plan } from './plan.js';
@@ -11,11 +12,12 @@ import { endedBy, refusalsOf, type Intent } from './rules.js';
 import type { Session } from './session.js';
 
 /**
- * Throws the refusals, or prints the warnings and returns what containers will lose. A dry run reads no image, so it
- * cannot tell what they hold.
+ * Throws the refusals, prints the warnings, and rejects unless their risks are accepted. A dry run reads no image, so
+ * it cannot tell what containers hold.
  */
 export async function check(session: Session, plan: Plan, observed: Observed, intent: Intent, isDryRun = false) {
-  const mayLose = isDryRun || intent.discardContainerData || intent.volumes;
+  const mayDiscard = intent.discardContainerData || intent.volumes;
+  const mayLose = isDryRun || mayDiscard;
   const losses = mayLose ? [] : await lossesOf(session.client, endedBy(plan), intent.whole?.services ?? [], session);
   refuse(
     refusalsOf(plan, {
@@ -28,8 +30,10 @@ export async function check(session: Session, plan: Plan, observed: Observed, in
     one.type === 'restore-claim' ? [serviceOf(one.move.workload)] : [],
   );
   const trashed = losses.filter(({ service }) => !moved.includes(service));
-  for (const line of [...trashed.map(trashText), ...plan.warnings]) session.report.warning(`${printable(line)}\n`);
-  return trashed;
+  // Docker does not use the anonymous volumes again after `down` either.
+  const notices = trashed.map(trashNotice).map(intent.command === 'down' ? difference : aboutData);
+  const copies = mayDiscard ? [] : endedBy(plan).flatMap((one) => copyWarnings(one, observed.machines.pods));
+  await announce(session, [...notices, ...copies, ...plan.warnings], isDryRun);
 }
 
 export const leftText = ({ namespace }: ProjectClient): string =>

@@ -11,6 +11,7 @@ import type { Ingress } from '../../api/types/networking-v1.js';
 import { EXPOSURE_ANNOTATION, NEW_PROJECT, type Exposure } from '../translate/exposure.js';
 import { objectName } from '../translate/names.js';
 import type { Translation } from '../translate/translate.js';
+import { aboutExposure, type Warning } from '../warnings.js';
 import type { Operation } from './plan.js';
 import type { ProjectClient } from './project-client.js';
 
@@ -106,9 +107,9 @@ export function joining(translation: Translation): Operation[] {
 }
 
 /** A rollback may return to a version from before `--isolate`. */
-export const openingWarnings = (before: readonly KubeObject[], after: readonly KubeObject[]): string[] =>
+export const openingWarnings = (before: readonly KubeObject[], after: readonly KubeObject[]): Warning[] =>
   choicesOf(before)?.isIsolated && choicesOf(after)?.isIsolated === false
-    ? ['Warning: the project is no longer isolated from others; skein up --isolate closes it again']
+    ? [aboutExposure('the project is no longer isolated from others; skein up --isolate closes it again')]
     : [];
 
 /** The hosts that an Ingress would serve again in place of a proxy, which may have got a password for them since. */

@@ -1,13 +1,12 @@
 /** The plans of `stop`, `start` and `restart`, which keep the settings that are deployed. Pure. */
 import type { KubeObject, Stored } from '../../api/object.js';
 import { STOPPED } from '../../api/skein/compose-labels.js';
-import { annotatedList, COPIED_VOLUMES } from '../../api/skein/docker-annotations.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { Project } from '../read/project.js';
 import { child } from '../read/tree.js';
 import type { Dependency } from '../translate/dependencies.js';
 import { objectName } from '../translate/names.js';
-import { containersOf, hasCompleted, hasFinished, serviceOf, templateOf } from './changes.js';
+import { containersOf, hasCompleted, hasFinished, serviceOf } from './changes.js';
 import { restorable } from './restorable.js';
 import { keysOf, originOf } from './origins.js';
 import { EMPTY_PLAN, removal, type Operation, type Plan, type Step } from './plan.js';
@@ -91,15 +90,6 @@ export function restarting(live: Stored, time: string): Operation[] {
   return [{ type: 'patch', object: live, patch, endsPods: true }];
 }
 
-function copyWarnings(workload: KubeObject): string[] {
-  const copied = annotatedList(templateOf(workload)?.metadata ?? {}, COPIED_VOLUMES);
-  const paths = containersOf(workload)
-    .flatMap(({ volumeMounts = [] }) => volumeMounts)
-    .flatMap(({ name, readOnly, mountPath }) => (copied.includes(name) && !readOnly ? [mountPath] : []));
-  const text = `Warning about data: ${serviceOf(workload)} loses what it wrote to its copy of ${paths.join(', ')}`;
-  return paths.length > 0 && !hasFinished(workload) && !isSuspended(workload) ? [text] : [];
-}
-
 export interface Selection {
   readonly workloads: readonly Stored[];
   /** Those that the user has named. */
@@ -113,7 +103,7 @@ export function planStop({ workloads, project }: Selection): Plan {
     const lines = group.map((one): Operation => ({ type: 'say', text: `${serviceOf(one)}: stopped` }));
     return [...group.flatMap(suspension), { type: 'await-stop', workloads: group }, ...lines];
   });
-  return { ...EMPTY_PLAN, before, warnings: workloads.flatMap(copyWarnings) };
+  return { ...EMPTY_PLAN, before };
 }
 
 function planOf(
@@ -154,9 +144,8 @@ export function planStart(selection: Selection, pods: readonly Stored<Pod>[]): P
 
 export function planRestart(selection: Selection, time: string): Plan {
   const workloads = selection.workloads.filter((one) => isServer(one) || selection.named.includes(one));
-  const plan = planOf({ ...selection, workloads }, 'restarted', (live) => {
+  return planOf({ ...selection, workloads }, 'restarted', (live) => {
     const names = containersOf(live).map(({ name }) => name);
     return [{ type: 'say', text: `${names.join(', ')}: restarting` }, ...restarting(live, time)];
   });
-  return { ...plan, warnings: workloads.flatMap(copyWarnings) };
 }

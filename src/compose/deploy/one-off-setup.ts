@@ -8,7 +8,8 @@ import type { ClaimPlan } from '../translate/claims.js';
 import { dataNames } from '../translate/data-names.js';
 import { objectName } from '../translate/names.js';
 import type { ServicePlan, Translation } from '../translate/translate.js';
-import { Warnings } from '../warnings.js';
+import { isRisk, Warnings } from '../warnings.js';
+import { announce } from './acceptance.js';
 import { admissions } from './admission.js';
 import { changesText, planChanges, serviceOf } from './changes.js';
 import { DeployError, refuse } from './environment.js';
@@ -74,7 +75,10 @@ function lackOf({ random }: Session, source: Source, request: SetupRequest, obse
     observed.machines.homes.some((home) => objectName(home.service) === objectName(name));
   const homes = partOf(translation, all).homes.filter((home) => !isHoused(home.service));
   const warnings = new Warnings();
-  for (const warning of found) if (isAbout(all, warning[2]?.key)) warnings.add(...warning);
+  const others = translation.services.filter((one) => !all.includes(one));
+  for (const [at, text, subject] of found)
+    if (isAbout(all, subject?.key) || (subject && isRisk(subject) && !isAbout(others, subject.key)))
+      warnings.add(at, text, subject);
   const isComplete = [absent, claims, homes, stopped, joining(translation)].every(({ length }) => length === 0);
   return {
     setup: { translation, service, claims },
@@ -97,7 +101,10 @@ export async function setUp(unlocked: Session, source: Source, request: SetupReq
   const pulls = ({ images }: ServicePlan) => images.some(({ reference }) => awaitsUp(reference, first.existing));
   const images = await resolveImages(unlocked, source, first, { choose, build, pulls });
   const lack = lackOf(unlocked, source, request, first, images);
-  if (lack.isComplete) return lack.setup;
+  if (lack.isComplete) {
+    await announce(unlocked, lack.warnings.all().filter(isRisk));
+    return lack.setup;
+  }
   return withLock(unlocked, 'run', async (session) => {
     const { client, report } = session;
     const observed = await observe(client);
@@ -109,7 +116,7 @@ export async function setUp(unlocked: Session, source: Source, request: SetupReq
       scratch: client.namespace,
       extra,
     });
-    const plan = { ...planUpdate({ translation, changes }, observed), warnings: warnings.lines() };
+    const plan = { ...planUpdate({ translation, changes }, observed), warnings: warnings.all() };
     await check(session, plan, observed, { command: 'run', project: source.project, whole: setup.translation });
     if (changes.changed.size > 0) report.progress(changesText(changes, observed.existing));
     await execute(session, planStart({ workloads: stopped, named: [] }, []), observed);

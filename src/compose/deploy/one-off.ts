@@ -13,6 +13,7 @@ import {
   PUBLISHED_PORTS,
   RESTART,
 } from '../../api/skein/docker-annotations.js';
+import { mergesOf } from '../../api/skein/merged-files.js';
 import { isNetworkLabel } from '../../api/skein/compose-networks.js';
 import type { KubeObject, Stored } from '../../api/object.js';
 import type { Container, Pod, PodSpec, Volume, VolumeMount } from '../../api/types/core-v1.js';
@@ -102,8 +103,12 @@ function innerMounts(service: ServicePlan): VolumeMount[] {
 /** As in Docker, a one-off container gets new anonymous volumes, and shares all others. */
 export function oneOffVolumes(service: ServicePlan): Volume[] {
   const [{ name: key, workload }, mounts] = [service, mountsOf(service)];
+  const used = [
+    ...mounts.map(({ name }) => name),
+    ...mergesOf(templateOf(workload)?.metadata ?? {}).map(({ source }) => source),
+  ];
   const volumes = (templateOf(workload)?.spec?.volumes ?? [])
-    .filter(({ name, persistentVolumeClaim }) => persistentVolumeClaim ?? mounts.some((one) => one.name === name))
+    .filter(({ name, persistentVolumeClaim }) => persistentVolumeClaim ?? used.includes(name))
     .map((one) =>
       one.persistentVolumeClaim?.claimName === anonymousClaimOf({ key }) ? { name: one.name, emptyDir: {} } : one,
     );

@@ -6,6 +6,7 @@ import type { KubeObject } from '../../api/object.js';
 import type { Project } from '../read/project.js';
 import { child, textAt } from '../read/tree.js';
 import { objectName } from '../translate/names.js';
+import { difference, type Warning } from '../warnings.js';
 import { claimsOf, serviceOf } from './changes.js';
 import { keysOf, originOf, servicesIn } from './origins.js';
 import { isWorkload } from './project-client.js';
@@ -37,6 +38,8 @@ export function foreignWorkloads(project: Project, existing: readonly KubeObject
   });
 }
 
-export const orphanText = (workload: KubeObject): string =>
-  `Warning: ${serviceOf(workload)} was deployed from ${originOf(workload)?.paths?.join(', ') ?? 'other files'}, and is left alone. ` +
-  'Remove it with --remove-orphans, or give this project another name with -p';
+export const orphanWarning = (workload: KubeObject): Warning =>
+  difference(
+    `${serviceOf(workload)} was deployed from ${originOf(workload)?.paths?.join(', ') ?? 'other files'}, and is left alone. ` +
+      'Remove it with --remove-orphans, or give this project another name with -p',
+  );

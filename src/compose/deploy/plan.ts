@@ -8,6 +8,7 @@ import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import type { ClaimPlan } from '../translate/claims.js';
 import type { Home } from '../translate/options.js';
 import type { ServicePlan } from '../translate/translate.js';
+import type { Warning } from '../warnings.js';
 
 /** Data that is to go from a container into a claim. */
 export interface DataMove {
@@ -59,8 +60,7 @@ export interface Plan {
   readonly after: readonly Operation[];
   /** The claims that must get volumes. */
   readonly claims: readonly ClaimPlan[];
-  /** Lines that may contain the user's control characters. */
-  readonly warnings: readonly string[];
+  readonly warnings: readonly Warning[];
 }
 
 export const EMPTY_PLAN: Plan = { before: [], steps: [], after: [], claims: [], warnings: [] };

@@ -5,6 +5,7 @@
 import { hasStopped } from '../../api/skein/docker-annotations.js';
 import type { KubeObject, Stored } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
+import { MERGE_REFUSED } from '../../api/skein/merged-files.js';
 import { moveOf } from '../../api/skein/rebalancing.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { isUp, lastExitOf } from '../../api/skein/sleep.js';
@@ -178,6 +179,7 @@ export class ProgressJudge {
     const restarts = restartsOf(pod) - (earlier.get(pod.metadata.uid) ?? 0);
     if (restarts >= maxRestarts && !isReady(pod)) return `${exitText(pod)}, and was restarted ${restarts} times`;
     const { waiting } = statusOf(pod)?.state ?? {};
+    if (waiting?.message?.startsWith(MERGE_REFUSED)) return waiting.message;
     if (STUCK.test(waiting?.reason ?? '') && this.lasted(pod, 'stuck', nowMs) >= STUCK_MS) return waitingText(pod);
     return undefined;
   }

@@ -3,6 +3,7 @@ import type { Stored } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { printable } from '../../base/printable.js';
 import { objectsOf, type Translation } from '../translate/translate.js';
+import { aboutExposure, difference } from '../warnings.js';
 import { changesText, claimsOf, planChanges } from './changes.js';
 import { readInterrupted, type Interrupted } from './deployment-record.js';
 import { DeployError, refuse } from './environment.js';
@@ -139,17 +140,22 @@ async function returnToVersion(session: Session, request: RollbackRequest): Prom
   );
   refuse([...deleted, ...staleHomes(translation, leaving, machines)]);
   if (!request.dryRun) refuse(await movedImages(session, { version, translation, pods: machines.pods }));
-  await check(session, plan, observed, { ...request, command: 'rollback' }, request.dryRun);
-  report.progress(changesText(changes, existing));
-  for (const name of leftOut.map(printable))
-    report.warning(`Warning: ${name} is not run again, because it may overwrite data; --rerun ${name} runs it\n`);
   const used = translation.services.flatMap(({ workload }) => claimsOf(workload));
-  for (const name of new Set(leaving.flatMap(claimsOf).filter((one) => !used.includes(one))))
-    report.warning(`Warning about data: that version does not mount the volume ${printable(name)}; it is kept\n`);
-  for (const host of republishedHosts(existing, objectsOf(translation)).map(printable))
-    report.warning(
-      `Warning: an Ingress serves ${host} again, without a proxy's passwords and allow lists; see skein up --routes\n`,
-    );
+  const unmounted = new Set(leaving.flatMap(claimsOf).filter((one) => !used.includes(one)));
+  const warnings = [
+    ...plan.warnings,
+    ...leftOut.map((name) =>
+      difference(`${name} is not run again, because it may overwrite data; --rerun ${name} runs it`),
+    ),
+    ...Array.from(unmounted, (name) => difference(`that version does not mount the volume ${name}; it is kept`)),
+    ...republishedHosts(existing, objectsOf(translation)).map((host) =>
+      aboutExposure(
+        `an Ingress serves ${host} again, without a proxy's passwords and allow lists; see skein up --routes`,
+      ),
+    ),
+  ];
+  await check(session, { ...plan, warnings }, observed, { ...request, command: 'rollback' }, request.dryRun);
+  report.progress(changesText(changes, existing));
   if (approveData) {
     const moment = { type: 'version', version: whole } as const;
     const planned = begun

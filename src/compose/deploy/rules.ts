@@ -8,19 +8,17 @@
  */
 import { switchOf } from '../../api/backups/workloads.js';
 import type { KubeObject } from '../../api/object.js';
-import type { Pod } from '../../api/types/core-v1.js';
 import type { Project } from '../read/project.js';
-import { objectName, VERSION_ANNOTATION } from '../translate/names.js';
+import { objectName } from '../translate/names.js';
 import { kindOf, sharingIn } from '../translate/restored-copy.js';
 import { identityOf, type Translation } from '../translate/translate.js';
-import { containersOf, hasCompleted, serviceOf, storageOf, templateOf } from './changes.js';
+import { hasCompleted, serviceOf, storageOf, templateOf } from './changes.js';
 import { lossText, reachesTrash, type Loss } from './container-data.js';
 import { reasonToKeep } from './down-plan.js';
 import { editsOf } from './edits.js';
 import { dataPathsOf, tiedNodesOf } from './machines.js';
 import type { Observed } from './observe.js';
-import { operationsOf, removedBy, type Plan, type Step } from './plan.js';
-import { statusesOf } from './progress.js';
+import { operationsOf, removedBy, type Plan } from './plan.js';
 import { isClaim, isWorkload } from './project-client.js';
 import { sharingText } from './restored-copy.js';
 import { predecessorsOf } from './update-plan.js';
@@ -163,44 +161,3 @@ const RULES = [
 ];
 
 export const refusalsOf: Rule = (plan, facts) => RULES.flatMap((rule) => rule(plan, facts));
-
-/** A container that exits this soon has most likely rejected its settings, and not begun to work. */
-const AT_ONCE_MS = 5_000;
-
-/**
- * Why a failed plan must not be taken back without the user's word: that would end a migration, or start the earlier
- * version on data that the new one has changed. `existing` is from before the plan, and `pods` are those of now.
- */
-export function reasonsToStay(
-  steps: readonly Pick<Step, 'name' | 'workload' | 'mustFinish'>[],
-  { existing }: Observed,
-  pods: readonly Pod[],
-): string[] {
-  const programOf = (one: KubeObject) => containersOf(one).map(({ image, command, args }) => [image, command, args]);
-  return steps.flatMap(({ name, workload, mustFinish }) => {
-    if (existing.some((one) => isSameTemplate(one, workload))) return [];
-    const earlier = existing.filter(
-      (one) => isWorkload(one) && storageOf(one).some((used) => storageOf(workload).includes(used)),
-    );
-    const version = templateOf(workload)?.metadata?.annotations?.[VERSION_ANNOTATION];
-    const statuses = pods
-      .filter(
-        (pod) => serviceOf(pod) === serviceOf(workload) && pod.metadata.annotations?.[VERSION_ANNOTATION] === version,
-      )
-      .flatMap(statusesOf);
-    const running = statuses.filter(({ state, restartCount }) => state?.running && restartCount === 0);
-    if (running.some(({ ready }) => mustFinish || (earlier.length > 0 && !ready)))
-      return [`${name} is still running, and may be migrating data`];
-    const hasWorked = statuses.some(({ state, lastState }) => {
-      const { startedAt = '', finishedAt = '' } = state?.terminated ?? lastState?.terminated ?? {};
-      // A container that could not be started has no real start time.
-      return Date.parse(startedAt) > 0 && Date.parse(finishedAt) - Date.parse(startedAt) >= AT_ONCE_MS;
-    });
-    const isOther =
-      earlier.length > 0 &&
-      earlier.every((one) => JSON.stringify(programOf(one)) !== JSON.stringify(programOf(workload)));
-    return isOther && (hasWorked || running.length > 0)
-      ? [`the new version of ${name} may have migrated its data`]
-      : [];
-  });
-}

@@ -12,19 +12,11 @@ import type { ClaimPlan } from '../translate/claims.js';
 import { dataNames } from '../translate/data-names.js';
 import { objectName, ORIGIN_ANNOTATION } from '../translate/names.js';
 import type { ServicePlan, Translation } from '../translate/translate.js';
-import type { DataWarning, Warnings } from '../warnings.js';
+import { aboutData, difference, type Warnings } from '../warnings.js';
 import { admissions, isPolicy } from './admission.js';
 import { changesText, containersOf, hasCompleted, planChanges, serviceOf } from './changes.js';
 import { missingClaimText, unmetNeeds } from './checks.js';
-import {
-  heldServices,
-  heldText,
-  trashNotice,
-  reachesTrash,
-  trashText,
-  withoutHeld,
-  withTrashNodes,
-} from './container-data.js';
+import { heldServices, heldText, trashNotice, reachesTrash, withoutHeld, withTrashNodes } from './container-data.js';
 import { claimsAfter, findMoves, withMoves } from './data-moves.js';
 import { readInterrupted } from './deployment-record.js';
 import { editsOf, withDeployedJob } from './edits.js';
@@ -38,7 +30,7 @@ import { withLock } from './lock.js';
 import { missingClaims, observe, observeSettled, type Observed } from './observe.js';
 import { dependenciesOf } from './one-off.js';
 import { withOrigins, servicesIn, type Origin } from './origins.js';
-import { foreignWorkloads, orphanText, volumesIn } from './orphans.js';
+import { foreignWorkloads, orphanWarning, volumesIn } from './orphans.js';
 import { annotation, EMPTY_PLAN, type DataMove, type Plan } from './plan.js';
 import { isClaim, isWorkload } from './project-client.js';
 import { deployedImages, isAbout, partOf, resolveImages, servicesNamed, type Images, type Source } from './resolve.js';
@@ -64,6 +56,7 @@ export interface UpRequest {
   readonly undo: Undo;
   /** Those from reading the files; the translation adds its own. */
   readonly warnings: Warnings;
+  readonly isolate?: boolean | undefined;
   readonly build?: boolean | undefined;
   readonly pull?: boolean | undefined;
   readonly removeOrphans?: boolean | undefined;
@@ -76,8 +69,6 @@ export interface UpRequest {
   readonly importer?: ((session: Session) => Importer) | undefined;
   /** Names what Docker on the user's machine has in place of these new claims. */
   readonly dockerData?: (claims: readonly ClaimPlan[]) => Promise<string[]>;
-  /** Runs after the warnings have been reported, and before the first change, which it prevents by rejecting. */
-  readonly approve?: (warnings: readonly DataWarning[]) => Promise<void>;
 }
 
 const deployedAs = ({ workload }: ServicePlan, existing: readonly Stored[]) =>
@@ -167,18 +158,16 @@ async function warnOfVolumes(
   { claims }: Observed,
 ) {
   const at = child(project.model, 'volumes')?.at ?? project.model.at;
-  const warn = (text: string) => request.warnings.add(at, text, { isAboutData: true });
+  const warn = (text: string) => request.warnings.add(at, text, { kind: 'data' });
   for (const name of await missingClaims(client, part)) warn(missingClaimText(name, client.namespace));
   const added = part.claims.filter(
     ({ object }) => !claims.some(({ metadata }) => metadata.name === object.metadata.name),
   );
   const left = added.length > 0 ? ((await request.dockerData?.(added)) ?? []) : [];
-  if (left.length === 0) return;
-  const names = added.map(({ object }) => object.metadata.name).join(' ');
-  const first = request.isDryRun ? '' : `skein down, skein delete pvc ${names} -n ${client.namespace}, and `;
-  warn(
-    `the new volumes start empty, although Docker has ${left.join(', ')}; to copy that data, run ${first}skein up --import`,
-  );
+  if (left.length > 0)
+    warn(
+      `the new volumes start empty, although Docker has ${left.join(', ')}; to copy that data, run skein up --import`,
+    );
 }
 
 async function planUp(session: Session, source: Source, request: UpRequest, observed: Observed, images: Images) {
@@ -209,13 +198,16 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
     const at = child(child(project.model, 'services'), one.service.name)?.at ?? project.model.at;
     const key = `services.${one.service.name}`;
     if (one.isChanged) refuse([located(at, `${key}: ${heldText(one)}`)]);
-    warnings.add(at, `${key}: ${heldText(one)}`, { key, isAboutData: true });
+    warnings.add(at, `${key}: ${heldText(one)}`, { key, kind: 'data' });
   }
   await warnOfVolumes(session, source, request, translation, options);
   const scratch = request.isDryRun && !(await client.hasNamespace()) ? 'default' : client.namespace;
   const changes = await planChanges(client, translation, existing, { disabled, scratch, extra: policies });
   const time = rfc3339Micro(clock.nowMs());
-  const planned = planUpdate({ translation, changes, recreated: { services: recreated, time } }, observed);
+  const planned = planUpdate(
+    { translation, changes, recreated: { services: recreated, time }, isOpened: request.isolate === false },
+    observed,
+  );
   const external = volumesIn(project).flatMap(({ claim, isExternal }) =>
     existing.filter((one) => isExternal && isClaim(one) && one.metadata.name === claim),
   );
@@ -233,19 +225,21 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
     steps: [...planStart({ workloads: stopped, named: [] }, []).steps, ...planned.steps],
     after: [...staying.flatMap((one) => annotation(one, PULLED, null)), ...planned.after],
     warnings: [
-      ...losses.map(trashText),
-      ...foreign.map(orphanText),
-      ...leftOut.map((one) => `Warning: ${leftOutText(one)}`),
+      ...losses.map(trashNotice).map(aboutData),
+      ...warnings.all(),
+      ...foreign.map(orphanWarning),
+      ...leftOut.map(leftOutText).map(difference),
+      ...(existing.some(isWorkload) ? [] : [generalDifferences(whole)]),
       ...planned.warnings,
     ],
   };
-  return { plan: withMoves(plan, moves), whole, translation, changes, policies, rerun: recreated, losses };
+  return { plan: withMoves(plan, moves), whole, translation, changes, policies, rerun: recreated };
 }
 
 /** Plans and executes with images that are resolved. The caller has the lock. Resolves with the whole translation. */
 export async function deploy(session: Session, source: Source, request: UpRequest, observed: Observed, images: Images) {
   const { client, report } = session;
-  const { plan, whole, translation, changes, policies, rerun, losses } = await planUp(
+  const { plan, whole, translation, changes, policies, rerun } = await planUp(
     session,
     source,
     request,
@@ -259,14 +253,10 @@ export async function deploy(session: Session, source: Source, request: UpReques
     rerun,
     discardContainerData: request.discardContainerData,
   };
-  const general = observed.existing.some(isWorkload) ? [] : generalDifferences(whole);
-  const warnings = [...request.warnings.lines(), ...general, ...plan.warnings];
-  const checked = await check(session, { ...plan, warnings }, observed, intent, request.isDryRun);
+  await check(session, plan, observed, intent, request.isDryRun);
   const recreated = plan.steps.flatMap(({ start, workload }) => (start === 'restarted' ? [workload] : []));
   report.progress(changesText(changes, observed.existing, recreated));
   if (request.isDryRun) return whole;
-  const lost = [...checked, ...losses].map((one) => ({ text: trashNotice(one), furtherPlaces: [] }));
-  await request.approve?.([...lost, ...request.warnings.aboutData()]);
   await update(session, plan, observed, {
     undo: request.undo,
     inputs: source.project.commit?.inputs,

@@ -3,6 +3,7 @@ import type { KubeObject, Stored } from '../../api/object.js';
 import type { Service } from '../../api/types/core-v1.js';
 import { ORIGIN_ANNOTATION, REPLACED_JOB_ANNOTATION } from '../translate/names.js';
 import { identityOf, objectsOf, type ServicePlan, type Translation } from '../translate/translate.js';
+import { difference } from '../warnings.js';
 import {
   containersOf,
   hasCompleted,
@@ -25,6 +26,8 @@ import { isSameTemplate } from './versions.js';
 export interface Update {
   readonly translation: Translation;
   readonly changes: Changes;
+  /** The user has asked for `--no-isolate`. */
+  readonly isOpened?: boolean;
   /** The services that get new containers although they have not changed, and the time that marks those. */
   readonly recreated?: { readonly services: readonly string[]; readonly time: string };
 }
@@ -136,9 +139,9 @@ export function planUpdate(update: Update, observed: Observed): Plan {
     ].flatMap(removal),
     claims,
     warnings: [
-      ...openingWarnings(observed.existing, [...staying, ...written]),
-      ...skipped.map(
-        ({ name }) => `Warning: ${name} has not changed, so it is not run again; skein up ${name} runs it`,
+      ...(update.isOpened ? [] : openingWarnings(observed.existing, [...staying, ...written])),
+      ...skipped.map(({ name }) =>
+        difference(`${name} has not changed, so it is not run again; skein up ${name} runs it`),
       ),
     ],
   };

@@ -1,14 +1,17 @@
 /**
  * The point that an update takes before its first change to a workload. Services that this change would stop are
- * stopped first, so that the point has all that they have acknowledged. A point that fails stops no update.
+ * stopped first, so that the point has all that they have acknowledged. Without it, the update goes on only if the user
+ * accepts that.
  */
 import type { KubeObject } from '../../api/object.js';
 import { STOPPED } from '../../api/skein/compose-labels.js';
 import { pointText, type ClaimPoints, type DataOutcome } from '../../api/storage/points.js';
 import { errorText } from '../../base/log.js';
 import { printable } from '../../base/printable.js';
+import type { Warning } from '../warnings.js';
+import { announce } from './acceptance.js';
 import { storageOf } from './changes.js';
-import { isSuspended, suspension } from './lifecycle-plan.js';
+import { isSuspended, resumption, suspension } from './lifecycle-plan.js';
 import type { Observed } from './observe.js';
 import type { Operation, Plan, Step } from './plan.js';
 import { isClaim, isWorkload } from './project-client.js';
@@ -30,6 +33,12 @@ function stoppedBy({ operations }: Step): KubeObject[] {
     return strategy?.type === 'Recreate' || (one.object.kind === 'StatefulSet' && replicas === 1) ? [one.live] : [];
   });
 }
+
+const noPoint = (details: readonly string[]): Warning => ({
+  kind: 'data',
+  text: 'no point can be taken before this update, so what it does to the data cannot be undone',
+  details,
+});
 
 /** Is awaited once every volume that can have a point has it. */
 type OnTaken = (point: { atMs: number; version: string }) => Promise<void>;
@@ -61,7 +70,7 @@ export class UpdatePoint {
       const version = claims.length > 0 ? deployedMark((await readVersions(client))[0], existing) : undefined;
       return version === undefined ? undefined : new UpdatePoint(session, claims, version, onTaken);
     } catch (error) {
-      report.warning(`Warning: no point is taken before this update: ${printable(errorText(error))}\n`);
+      await announce(session, [noPoint([errorText(error)])]);
       return undefined;
     }
   }
@@ -74,13 +83,16 @@ export class UpdatePoint {
       .flatMap(stoppedBy)
       .filter((one) => suspension(one).length > 0 && storageOf(one).some((name) => claims.includes(name)));
     const warn = (text: string) => report.warning(`Warning: ${printable(text)}\n`);
+    async function resume(error: unknown): Promise<never> {
+      await perform(workloads.map((one) => resumption(one, (one.spec as { replicas?: number }).replicas)));
+      throw error;
+    }
     try {
       await perform([...workloads.flatMap(suspension), { type: 'await-stop', workloads }]);
       const { atMs, failures, uncopied } = await client
         .data<DataOutcome & { atMs: number }>('take', { claims, cause: 'update', version: this.version })
         .catch((error: unknown) => ({ atMs: 0, failures: [errorText(error)], uncopied: [] }));
-      for (const text of failures) warn(`no point was taken before this update: ${text}`);
-      if (failures.length > 0) return;
+      if (failures.length > 0) return await announce(this.session, [noPoint(failures)]).catch(resume);
       await this.onTaken({ atMs, version: this.version });
       report.progress(`Took the point ${pointText(atMs)} of ${claims.join(', ')}.\n`);
       for (const text of instantWarnings(this.claims)) report.progress(`Note: ${printable(text)}.\n`);

@@ -11,18 +11,19 @@
 import type { Stored } from '../../api/object.js';
 import { pointText } from '../../api/storage/points.js';
 import { printable } from '../../base/printable.js';
-import { hasFinished, serviceOf } from './changes.js';
+import { reasonToStay } from './changed-data.js';
 import { DeploymentRecord, readInterrupted, type DeploymentProgress, type Interrupted } from './deployment-record.js';
 import { baselineOf, continues, deploymentOf, type Deployment } from './deployment.js';
 import { DeployError, ReportedError } from './environment.js';
 import { leftText } from './execute.js';
 import { isHeld, isSuspended } from './lifecycle-plan.js';
 import { restoreHomes } from './machines.js';
+import { stillServing } from './new-code.js';
 import type { Observed } from './observe.js';
 import { EMPTY_PLAN, operationsOf, type Operation, type Plan } from './plan.js';
 import { isWorkload } from './project-client.js';
 import { Rollout } from './rollout.js';
-import { endedBy, reasonsToStay, refusalsOf } from './rules.js';
+import { endedBy, refusalsOf } from './rules.js';
 import type { Session } from './session.js';
 import { planUndo } from './undo-plan.js';
 import { UpdatePoint } from './update-point.js';
@@ -77,11 +78,8 @@ function wayBack({ point }: DeploymentProgress): string {
   return `To return to the earlier version with its data from before this update, run ${commands}\n`;
 }
 
-/** A migration that fails at once, or that goes over the network, is not noticed. */
-function warnOfData({ report }: Session, { point }: DeploymentProgress, baseline: Observed, now: readonly Stored[]) {
-  const known = new Set(baseline.existing.map(({ metadata }) => metadata.uid));
-  for (const job of now.filter((one) => hasFinished(one) && !known.has(one.metadata.uid)))
-    report.warning(`Warning about data: ${serviceOf(job)} has run, and what it has changed is not rolled back\n`);
+/** For `--rollback`, which takes an update back whatever it has done to the data. */
+function noteData({ report }: Session, { point }: DeploymentProgress): void {
   if (point)
     report.warning(`If the update has changed data, return that too with skein rewind --to ${pointText(point.atMs)}\n`);
 }
@@ -100,23 +98,24 @@ async function afterFailure(session: Session, record: DeploymentRecord, failed: 
   const hasNeverRun = isUpdate && undo === 'if-safe' && deployment.wasFailing && !(await hasVersions(client));
   if (!isUpdate || hasNeverRun || undo === 'never')
     return report.warning(leftText(client) + (isUpdate ? wayBack(record.progress) : ''));
-  const now = await client.objects();
-  const back = planUndo(deployment.entries, baseline.existing, now);
-  const reasons = [
-    ...(undo === 'if-safe' ? reasonsToStay(deployment.rollouts, baseline, await client.pods()) : []),
-    ...refusalsToUndo(back, baseline, now),
-  ];
-  if (reasons.length > 0) {
+  const failedState = await client.objects();
+  const undoFrom = (now: readonly Stored[]) => planUndo(deployment.entries, baseline.existing, now);
+  const [refusal] = refusalsToUndo(undoFrom(failedState), baseline, failedState);
+  const facts = { deployment, baseline, progress: record.progress };
+  const reason = refusal ?? (undo === 'if-safe' ? await reasonToStay(session, facts, failedState) : undefined);
+  if (reason !== undefined) {
+    const serving = stillServing(baseline.existing, failedState, await client.pods());
+    const left = serving.length > 0 ? ` The earlier version of ${serving.join(', ')} still serves.` : '';
     const advice = 'Run skein up to go on, or skein rollback if the earlier version can read the data';
     return report.warning(
-      `The update is not rolled back: ${printable(reasons.join('; '))}. ${advice}.\n${wayBack(record.progress)}`,
+      `The update is not rolled back: ${printable(reason)}.${left} ${advice}.\n${wayBack(record.progress)}`,
     );
   }
-  warnOfData(session, record.progress, baseline, now);
+  if (undo === 'always') noteData(session, record.progress);
   const failure =
     error instanceof DeployError ? error.message.split('\n', 1)[0]?.slice(0, MAX_FAILURE_CHARS) : undefined;
   await record.advance({ phase: 'undoing', failure });
-  await rollBack(session, back, baseline);
+  await rollBack(session, undoFrom(await client.objects()), baseline);
 }
 
 /** The interrupted deployment that `plan` continues, if there is one. */
@@ -170,7 +169,6 @@ export async function update(session: Session, plan: Plan, observed: Observed, r
 export async function finishUndo(session: Session, begun: Interrupted, observed: Observed): Promise<never> {
   const baseline = baselineOf(begun, observed);
   session.report.failure(new DeployError(printable(begun.progress.failure ?? '')));
-  warnOfData(session, begun.progress, baseline, observed.existing);
   await rollBack(session, planUndo(begun.entries, baseline.existing, observed.existing), baseline);
   await new DeploymentRecord(session, begun.progress).close();
   throw new ReportedError();

@@ -1,4 +1,5 @@
 /** The PersistentVolumeClaims of a project, collected while its services are translated. */
+import { BACKUP_ANNOTATION } from '../../api/backups/resources.js';
 import { parseQuantity } from '../../api/quantity.js';
 import { ANNOTATION, annotationOf } from '../../api/storage/claims.js';
 import {
@@ -16,6 +17,7 @@ import { sizeText, type Field } from './field.js';
 import {
   DIRECTORIES_ANNOTATION,
   DIRECTORY_ANNOTATION,
+  FILES_ANNOTATION,
   IMAGE_VOLUMES_ANNOTATION,
   objectName,
   OWNERS_ANNOTATION,
@@ -40,6 +42,8 @@ interface Claim {
   /** The value of the annotation {@link POINTS}. */
   readonly points: string | undefined;
   readonly maxLossSeconds: number | undefined;
+  /** Backups leave it out. */
+  readonly isSkipped: boolean;
   readonly services: Set<string>;
 }
 
@@ -80,6 +84,7 @@ export class Claims {
   private readonly claims = new Map<string, Claim>();
   private readonly external = new Set<string>();
   private readonly directories = new Map<string, Set<string>>();
+  private readonly files = new Map<string, readonly string[] | false>();
   private readonly owners = new Map<string, Map<string, unknown>>();
   private readonly imageVolumes = new Map<string, readonly ImageVolume[]>();
   /** The claims that have a volume and are not being deleted. */
@@ -103,8 +108,6 @@ export class Claims {
   use(name: string, origin: string, service: string, options?: Field): void {
     const bytes = options?.get('size').bytes();
     const storageClass = options?.get('storage_class').text();
-    if (options?.get('backup').flag() === false)
-      options.get('backup').warn(`has no effect on a claim: annotate ${name} with backup.skein.dev/skip=true`);
     const points = options?.get('points').text();
     const choice = parsePoints(points ?? 'true');
     if (options && choice.type === 'invalid') throw options.get('points').error(choice.why.replace(`${POINTS} `, ''));
@@ -115,7 +118,7 @@ export class Claims {
     }
     const kept = this.kept(name);
     if (kept && bytes !== undefined && bytes < requestedBytes(kept))
-      options?.get('size').warnOfData(`a volume cannot shrink, so it keeps ${sizeText(requestedBytes(kept))}`);
+      options?.get('size').warn(`a volume cannot shrink, so it keeps ${sizeText(requestedBytes(kept))}`);
     if (kept && storageClass !== undefined && storageClass !== kept.spec?.storageClassName)
       options
         ?.get('storage_class')
@@ -125,6 +128,7 @@ export class Claims {
       bytes: bytes ?? known?.bytes,
       storageClass: storageClass ?? known?.storageClass,
       points: points ?? known?.points,
+      isSkipped: options?.get('backup').flag() === false || known?.isSkipped === true,
       maxLossSeconds: maxLossIn(options?.get('max_loss')) ?? known?.maxLossSeconds,
       services: (known?.services ?? new Set<string>()).add(service),
     });
@@ -151,6 +155,16 @@ export class Claims {
     const directories = this.directories.get(name) ?? new Set(Array.isArray(noted) ? noted.map(String) : []);
     this.directories.set(name, directories);
     return directories;
+  }
+
+  /** The project's files that were last deployed into a claim; false if it takes none, undefined if it does not say. */
+  filesOf(name: string): string[] | false | undefined {
+    const noted = parseNote(this.existing.get(name)?.metadata.annotations?.[FILES_ANNOTATION]);
+    return Array.isArray(noted) ? noted.map(String) : noted === false ? false : undefined;
+  }
+
+  noteFiles(name: string, paths: readonly string[] | false): void {
+    this.files.set(name, paths);
   }
 
   /** The owners of a claim's directories. May be added to while it has no data. */
@@ -190,7 +204,7 @@ export class Claims {
 
   /** `overlapping` has the services that can have several pods at once. */
   plans(namespace: string, project: string, overlapping: ReadonlySet<string>): ClaimPlan[] {
-    return Array.from(this.claims, ([name, { origin, bytes, points, maxLossSeconds, services }]) => {
+    return Array.from(this.claims, ([name, { origin, bytes, points, maxLossSeconds, isSkipped, services }]) => {
       const kept = this.kept(name);
       const storageClassName = this.classOf(name);
       const isShared = services.size > 1 || [...services].some((one) => overlapping.has(one));
@@ -200,12 +214,15 @@ export class Claims {
       const directories = [...this.directoriesOf(name)].sort();
       const volumes = this.imageVolumes.get(name);
       const owners = this.ownersOf(name);
+      const files = this.files.get(name) ?? this.filesOf(name);
       const annotations = {
         [PROJECT_ANNOTATION]: project,
         ...(points !== undefined && { [POINTS]: points }),
         ...(maxLossSeconds !== undefined && { [MAX_LOSS_ANNOTATION]: String(maxLossSeconds) }),
         ...(directories.length > 0 && { [DIRECTORIES_ANNOTATION]: JSON.stringify(directories) }),
         ...(origin.startsWith('./') && { [DIRECTORY_ANNOTATION]: origin }),
+        ...(files !== undefined && { [FILES_ANNOTATION]: JSON.stringify(files) }),
+        ...(isSkipped && { [BACKUP_ANNOTATION.skip]: 'true' }),
         ...(owners.size > 0 && { [OWNERS_ANNOTATION]: JSON.stringify(Object.fromEntries(owners)) }),
         ...(volumes && { [IMAGE_VOLUMES_ANNOTATION]: JSON.stringify(volumes) }),
       };

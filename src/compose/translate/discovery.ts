@@ -262,6 +262,7 @@ export class Discovery {
         service.warn(
           "its host names become an Ingress, without the proxy's own settings, certificates and passwords; " +
             'with --routes proxy, the proxy serves them',
+          exposure.translatesRoutes ? 'difference' : 'exposure',
         );
     }
   }

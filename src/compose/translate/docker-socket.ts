@@ -65,6 +65,7 @@ export function addStandIn(draft: Draft, mount: Field): boolean {
     mount.warn(
       "this is the machine's socket: it controls every pod there, and does not show the project's containers as " +
         'Docker would; x-skein: {socket: networks} on the mount shows those, read-only',
+      chosen ? 'difference' : 'exposure',
     );
     return false;
   }

@@ -1,6 +1,6 @@
 /** Typed access to a project's tree that records which keys were read, so that none is silently ignored. */
 import { durationNanos } from '../../api/duration.js';
-import { errorAt, quote, type ComposeError, type Place, type Warn } from '../problems.js';
+import { errorAt, quote, type ComposeError, type Place, type Warn, type WarningKind } from '../problems.js';
 import { child, entriesOf, isEntries, isItems, itemsOf, textOf, type Tree } from '../read/tree.js';
 
 const BOOLEANS: ReadonlyMap<string, boolean> = new Map([
@@ -117,12 +117,12 @@ export class Field {
     this.isSkipped = true;
   }
 
-  warn(text: string): void {
-    this.report(this.at, `${this.name}: ${text}`, { key: this.name });
+  warn(text: string, kind: WarningKind = 'difference'): void {
+    this.report(this.at, `${this.name}: ${text}`, { key: this.name, kind });
   }
 
   warnOfData(text: string): void {
-    this.report(this.at, `${this.name}: ${text}`, { key: this.name, isAboutData: true });
+    this.warn(text, 'data');
   }
 
   error(text: string): ComposeError {

@@ -49,12 +49,22 @@ function whyWithoutEffect({ path }: Field): string | undefined {
   )?.[0];
 }
 
+const PROTECTIVE_OPTION = /^encrypted$|\.(host_binding_ipv4|enable_icc)$/;
+
+/** Whether Docker would keep something private because of this key. */
+function protects(field: Field): boolean {
+  const [section, , key] = field.path;
+  if (!field.isMapping) return false;
+  if (key === 'logging') return field.get('driver').text() === 'none';
+  return section === 'networks' && field.entries().some(([option]) => PROTECTIVE_OPTION.test(option));
+}
+
 /** Warns, and returns the messages of the errors. */
 export function reportLeftovers(root: Field): string[] {
   return root.unread().flatMap((field) => {
     const why = whyWithoutEffect(field);
     if (why === undefined) return [field.error('this key is unknown or cannot be translated').message];
-    field.warn(`has no effect: ${why}`);
+    field.warn(`has no effect: ${why}`, protects(field) ? 'exposure' : 'difference');
     return [];
   });
 }

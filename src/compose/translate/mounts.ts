@@ -3,19 +3,13 @@ import { posix } from 'node:path';
 import { COPIED_VOLUMES, DOCKER_SOCKET, FILLED_VOLUMES } from '../../api/skein/docker-annotations.js';
 import { quote } from '../problems.js';
 import { attach, isMounted, type Placement, type Source } from './attach.js';
-import {
-  addEmptyDirectories,
-  addInnerVolumes,
-  bindMount,
-  noteBackup,
-  noteHostPath,
-  type ProjectDirectories,
-} from './binds.js';
+import { addEmptyDirectories, addInnerVolumes, bindMount, noteBackup, noteHostPath } from './binds.js';
 import { donorsOf } from './dependencies.js';
 import { addStandIn, isSocketMount, socketMountsOf } from './docker-socket.js';
 import { definitionOf, present, type Context, type Draft } from './draft.js';
 import { bytesOf, sizeText, type Field } from './field.js';
 import { objectName } from './names.js';
+import type { ProjectDirectories } from './project-directories.js';
 import { needsParts, projectedFiles, readContent } from './project-files.js';
 import { warnOfSharedMemory, warnOfSharedVolume } from './sharing.js';
 import { addImageVolumes, attachAnonymous } from './unnamed-volumes.js';
@@ -142,7 +136,7 @@ function inherit(draft: Draft, donor: Draft, item: Field): void {
   for (const { name, subPathExpr, ...mount } of donor.container.volumeMounts ?? []) {
     const { name: _, ...source } = donor.pod.volumes?.find((one) => one.name === name) ?? { name };
     if (source.emptyDir?.medium || isMounted(draft, mount.mountPath)) continue;
-    if (source.emptyDir || (source.projected && !mount.readOnly && !isReadOnly))
+    if (source.emptyDir)
       item.warnOfData(`each pod has its own ${mount.mountPath}; use a named volume to share what is written there`);
     // Docker takes the volumes of the first replica.
     const subPath = subPathExpr?.replace(/^[^/]*/, '0') ?? mount.subPath;

@@ -19,6 +19,8 @@ export const DIRECTORIES_ANNOTATION = 'compose.skein.dev/directories';
 export const OWNERS_ANNOTATION = 'compose.skein.dev/owners';
 /** On a claim: the project directory that it represents, such as `./data`. */
 export const DIRECTORY_ANNOTATION = 'compose.skein.dev/directory';
+/** On a claim: the project's files that were last deployed into it, as a JSON list, or `false` if it takes none. */
+export const FILES_ANNOTATION = 'compose.skein.dev/files';
 /** On a claim: the images' `VOLUME`s that it holds, as a JSON list. */
 export const IMAGE_VOLUMES_ANNOTATION = 'compose.skein.dev/image-volumes';
 

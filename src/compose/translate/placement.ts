@@ -186,11 +186,11 @@ function tie(group: Group, machines: Machines, context: Context): Home[] {
     for (const [path, mount] of hostPaths) {
       const left = former.filter((name) => !nodes.includes(name));
       const claim = savedAround(path, context.options.copy?.paths ?? [])?.claim;
-      if (claim) mount.warnOfData(`in this copy, the files of ${path} are in the claim ${claim}`);
+      if (claim) mount.warn(`in this copy, the files of ${path} are in the claim ${claim}`);
       else if (nodes.length === 0) mount.warnOfData(`${path} is a path on whichever machine runs the pod; ${ADVICE}`);
       else if (left.length > 0)
         mount.warnOfData(`the service moves to ${nodes.join(', ')}, and ${path} stays behind on ${left.join(', ')}`);
-      else mount.warnOfData(`${path} exists only on ${nodes.join(', ')}: it has no copy, and the service stays there`);
+      else mount.warn(`${path} exists only on ${nodes.join(', ')}: it has no copy, and the service stays there`);
     }
     if (nodes.length === 0) return [];
     if (namedIn(draft).length === 0) draft.constraints.push({ key: HOSTNAME, operator: 'In', values: [...nodes] });

@@ -208,7 +208,9 @@ export function addPorts(
     const text = isClosed
       ? 'has no effect, as in Docker'
       : 'they are published until you use --isolate, unlike in Docker';
-    service.get('ports').warn(`${text}: none of the service's networks leads outside`);
+    service
+      .get('ports')
+      .warn(`${text}: none of the service's networks leads outside`, isClosed ? 'difference' : 'exposure');
   }
   const wanted = draft.pod.hostNetwork || isClosed ? [] : all;
   for (const one of wanted.filter(({ ip }) => isLoopback(ip))) addLoopback(draft, one);
@@ -221,6 +223,7 @@ export function addPorts(
   if (!checksClients && nodes !== undefined && nodes > 1)
     forwarded?.item.warn(
       'other nodes forward clients under their own address, which an allow list may accept; mode: host prevents that',
+      isProxy(service) ? 'exposure' : 'difference',
     );
   if (checksClients && published.length > 0 && nodes !== 1)
     service

@@ -142,7 +142,7 @@ function devicesOf(draft: Draft): Record<string, string> {
     const target = device.get('target').text() ?? source;
     const permissions = device.get('permissions').text() ?? 'rwm';
     if (!permissions.startsWith('rw'))
-      device.warn(`the permissions ${quote(permissions)} have no effect: a device can be read and written`);
+      device.warn(`the permissions ${quote(permissions)} have no effect: a device can be read and written`, 'exposure');
     if (source.startsWith('/')) {
       const name = objectName(posix.relative('/dev', source));
       const line = `${name}=${source}${target === source ? '' : ` as=${target}`}`;

@@ -16,7 +16,7 @@ import { EMPTY_DIRECTORIES_ANNOTATION, SERVICE_LABEL } from './names.js';
 const MAX_OBJECT_BYTES = 1_000_000;
 export const MAX_PROJECT_BYTES = 16 * 1024 * 1024;
 const MAX_ENTRIES = 1_000;
-const TOO_MUCH = 'put the files into the image, or use a named volume';
+const TOO_MUCH = 'put the files into the image, or copy data into a volume with skein up --import';
 const LEFT_OUT = new Set(['.git', '.gitkeep', '.keep', '.DS_Store']);
 
 export interface ProjectFile {
@@ -25,6 +25,9 @@ export interface ProjectFile {
   readonly content: Buffer;
   readonly mode: number;
 }
+
+export const isPrivate = ({ path, mode }: ProjectFile): boolean =>
+  (mode & 0o004) === 0 || /(^|\/)\.env|\.(env|key|pem)$/.test(path);
 
 export function readContent({ files, room, project }: Context, path: string, field: Field): Buffer {
   const kind = files.stat(path)?.kind;
@@ -152,10 +155,10 @@ function deployedItems({ context }: Draft, name: string, items: KeyToPath[]): Ke
 export function projectedFiles(
   draft: Draft,
   files: readonly ProjectFile[],
-  isPrivate: boolean,
+  arePrivate: boolean,
   keepsModes = false,
 ): Omit<Volume, 'name'> {
-  const isSecret = isPrivate || draft.context.options.filesAreSecret === true;
+  const isSecret = arePrivate || draft.context.options.filesAreSecret === true;
   const sources = inChunks(files.flatMap(partsOf)).map((chunk): VolumeProjection => {
     const content: { data?: Record<string, string>; binaryData?: Record<string, string> } = {};
     const own = chunk.map(({ path, content: bytes, mode }, index): KeyToPath => {

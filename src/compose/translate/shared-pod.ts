@@ -10,6 +10,7 @@ import {
   NODE_ALIASES,
   PER_CONTAINER,
 } from '../../api/skein/docker-annotations.js';
+import { MERGED_VOLUMES } from '../../api/skein/merged-files.js';
 import type { Dependency } from './dependencies.js';
 import { present, type Draft } from './draft.js';
 
@@ -46,7 +47,15 @@ function absorb(host: Draft, guest: Draft): void {
       terminationGracePeriodSeconds: Math.max(...[pod, other].map((one) => Number(one.terminationGracePeriodSeconds))),
     }),
   );
-  for (const key of [FILLED_VOLUMES, COPIED_VOLUMES, DNS_ALIASES, NODE_ALIASES, BACKUP_ANNOTATION.hostPaths]) {
+  for (const key of [
+    FILLED_VOLUMES,
+    COPIED_VOLUMES,
+    MERGED_VOLUMES,
+    DNS_ALIASES,
+    NODE_ALIASES,
+    BACKUP_ANNOTATION.hostPaths,
+    BACKUP_ANNOTATION.skipHostPaths,
+  ]) {
     const list = guest.podAnnotations[key];
     if (list !== undefined) host.annotate(key, list);
   }

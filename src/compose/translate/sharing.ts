@@ -19,19 +19,21 @@ export function warnOfSharedVolume({ project, options, claims }: Context, key: s
   const twin = options.foreignClaims?.find(
     (one) => one.metadata.name === inDocker || objectName(`${projectOf(one)}_${one.metadata.name}`) === inDocker,
   );
+  // The same project in another namespace, as for staging, is meant to have its own.
   if (twin)
-    volume.warnOfData(
+    volume.warn(
       `it is not shared with the volume ${twin.metadata.name} of the project ${projectOf(twin)}; ${ADVICE}`,
+      projectOf(twin) === objectName(project.name) ? 'difference' : 'data',
     );
   else if (name !== undefined && !options.foreignClaims && !claims.existing.has(inDocker))
-    volume.warnOfData(`it is not shared with another project that names the same volume; ${ADVICE}`);
+    volume.warn(`it is not shared with another project that names the same volume; ${ADVICE}`);
 }
 
 /** A directory beside the project is usually there because something else uses it too. */
 export function warnOfSharedDirectory({ project, claims }: Context, mount: Field, path: string, claim: string): void {
   const relative = posix.relative(project.directory, path);
   if (`${relative}/`.startsWith('../') && !claims.existing.has(claim))
-    mount.warnOfData(`${relative} is not shared with another project that mounts it; ${ADVICE}`);
+    mount.warn(`${relative} is not shared with another project that mounts it; ${ADVICE}`);
 }
 
 /**

@@ -13,9 +13,7 @@ export function addSleep({ service, run, pod, host, podAnnotations }: Draft): vo
   if (run.isJob) return field.warn('has no effect on a service that runs to completion');
   if (pod.hostNetwork) return field.warn("has no effect with the host's network");
   podAnnotations[SLEEP_AFTER] = text;
-  field.warnOfData(
-    'files outside volumes are lost at each sleep, and timers in the container do not run while it sleeps',
-  );
+  field.warn('files outside volumes are lost at each sleep, and timers in the container do not run while it sleeps');
 }
 
 /** Servers that open their port before they can answer, by the last part of their image's name. */

@@ -8,7 +8,6 @@ import { ComposeError, errorAt, quote, type Warn } from '../problems.js';
 import type { Project } from '../read/project.js';
 import { child, entriesOf, textAt, type Tree } from '../read/tree.js';
 import { mountThroughAllowedPaths } from './allowed-paths.js';
-import { ProjectDirectories } from './binds.js';
 import { buildOf, type Build } from './builds.js';
 import { Claims, DEFAULT_STORAGE_CLASS, type ClaimPlan } from './claims.js';
 import { addConstraints } from './constraints.js';
@@ -20,6 +19,7 @@ import { Draft, type Context } from './draft.js';
 import { warnOfDroppedClaims } from './dropped-claims.js';
 import { NEW_PROJECT } from './exposure.js';
 import { Field } from './field.js';
+import { FilledClaims } from './filled-claims.js';
 import { addImage, type ImageWish } from './images.js';
 import { reportLeftovers } from './leftovers.js';
 import { hasNeighbours, membershipOf, sharedNetworksOf, type SharedNetwork } from './membership.js';
@@ -32,6 +32,7 @@ import { place } from './placement.js';
 import { addPolicies } from './policies.js';
 import { addPorts } from './ports.js';
 import { addPrivileges, addProcessSettings, addResources } from './privileges.js';
+import { ProjectDirectories } from './project-directories.js';
 import { MAX_PROJECT_BYTES } from './project-files.js';
 import { separated } from './restored-copy.js';
 import { runOf } from './run.js';
@@ -164,8 +165,10 @@ function draftAll(context: Context, dependencies: Dependencies, builds: readonly
   const linked = linkedNames(context);
   const directories = new ProjectDirectories(context);
   forAll(ordered, (_, service) => {
-    for (const mount of service.get('volumes').items()) directories.note(mount);
+    const { mode, replicas } = runOf(service, false);
+    for (const mount of service.get('volumes').items()) directories.note(mount, mode === 'global' || replicas > 1);
   });
+  const filled = new FilledClaims(context, directories);
   const discovery = new Discovery(context);
   const drafts = new Map<string, Draft>();
   const drafted = forAll(ordered, (key, service) => {
@@ -187,6 +190,7 @@ function draftAll(context: Context, dependencies: Dependencies, builds: readonly
       add(draft);
     addSleep(draft);
     addMounts(draft, directories, drafts);
+    filled.addTo(draft);
     const unhealthySeconds = addProbes(draft, reach, isAwaited('service_healthy'));
     adviseHealthCheck(draft);
     if (host) checkGuest(draft, host);

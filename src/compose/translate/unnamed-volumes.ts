@@ -85,19 +85,17 @@ function attachImageVolume(draft: Draft, mountPath: string): string {
   }
   const { mount, subPath, claim } = parent;
   if (isAnonymous) {
-    image.warnOfData(
-      `its VOLUME ${mountPath} stays in the claim ${own}, and is not part of the mount at ${mount.mountPath}`,
-    );
+    image.warn(`its VOLUME ${mountPath} stays in the claim ${own}, and is not part of the mount at ${mount.mountPath}`);
     return attachAnonymous(draft, image, { mountPath });
   }
   if (claim !== undefined) context.claims.noteImageVolume(claim, { service: key, path: mountPath, directory: subPath });
   else {
-    image.warnOfData(
+    image.warn(
       `its VOLUME ${mountPath} is kept in the mount at ${mount.mountPath}, and does not get the image's files`,
     );
   }
   if (claim !== undefined && !context.claims.isOwn(claim)) {
-    image.warnOfData(
+    image.warn(
       `its VOLUME ${mountPath} is kept in the external volume ${claim}, and starts empty if that mount is removed`,
     );
   }

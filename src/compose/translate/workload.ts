@@ -40,7 +40,7 @@ function mustStopFirst(draft: Draft): boolean {
   const paths = [draft, ...draft.guests].flatMap(({ unnamedPaths }) => unnamedPaths);
   if (paths.length === 0) return false;
   const field = draft.service.get('deploy').get('update_config').get('order');
-  field.warnOfData(`the old pod stops first, because both pods would write to the same ${paths.join(', ')}`);
+  field.warn(`the old pod stops first, because both pods would write to the same ${paths.join(', ')}`);
   return true;
 }
 

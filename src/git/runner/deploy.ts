@@ -22,12 +22,11 @@ import type { Session } from '../../compose/deploy/session.js';
 import { up } from '../../compose/deploy/up.js';
 import { ComposeError } from '../../compose/problems.js';
 import { translate } from '../../compose/translate/translate.js';
-import type { DataWarning } from '../../compose/warnings.js';
+import { byHash, linesOf, type Warning } from '../../compose/warnings.js';
 import type { TreeFiles } from '../repository/tree.js';
 import { BuilderUnavailable, buildImage, isInRegistry } from './builds.js';
 import { abandon, isPending, postCommitStatus } from './commit-status.js';
 import { failureText, type Run } from './context.js';
-import { dataWarnings } from './data-warnings.js';
 import { historyAfter } from './history.js';
 import { DeploymentLog, maskOf } from './log.js';
 import { adviceFor, checkHostPaths, checkPodSecurity, closingPorts } from './pod-security.js';
@@ -73,6 +72,7 @@ async function pullsAgain(run: Run, target: Target, before: GitDeployment): Prom
 class Attempt {
   /** The failure of a rollout, which `up` reports before it rolls back. */
   private cause: unknown;
+  private risks: readonly Warning[] = [];
   private reported = '';
   private reporting = Promise.resolve();
 
@@ -102,7 +102,7 @@ class Attempt {
   private outcomeOf(error: unknown): Partial<GitDeployment> {
     const cause = error instanceof ReportedError ? this.cause : error;
     const message = oneLine(this.log.mask(failureText(cause)).split('\n', 1)[0] ?? '', 400);
-    if (error instanceof Held) {
+    if (cause instanceof Held) {
       const command = `skein git sync ${this.run.source.name} --accept`;
       this.log.write(`Nothing was changed, because of a new warning. If it is intended, run ${command}\n`);
       return { result: 'Held', message };
@@ -144,14 +144,15 @@ class Attempt {
       throw error;
     });
     const closing = (await closingPorts(session.client, draft, observed)).map((text) => ({
+      kind: 'difference' as const,
       text: `${text}; skein git add ${name} keeps it open`,
-      furtherPlaces: [],
     }));
-    for (const { text } of closing) this.log.write(`Warning: ${text}\n`);
-    const approve = async (found: readonly DataWarning[]) =>
-      previews ? undefined : this.approve([...found, ...closing]);
+    for (const line of linesOf(closing)) this.log.write(`${line}\n`);
+    // A preview has no data of its own to lose.
+    const approve = (risks: readonly Warning[]) =>
+      this.approve(previews ? risks.filter(({ kind }) => kind !== 'data') : [...risks, ...closing]);
     const request = { services: [], deps: true, recreate: 'changed', undo: 'if-safe', removeOrphans: true } as const;
-    const urls = await up(session, source, { ...request, warnings, approve, resumes });
+    const urls = await up({ ...session, approve }, source, { ...request, warnings, resumes });
     return {
       result: 'Deployed',
       urls: urls.slice(0, 5).map(this.log.mask),
@@ -183,11 +184,11 @@ class Attempt {
     };
   }
 
-  private async approve(warnings: readonly DataWarning[]): Promise<void> {
+  private async approve(warnings: readonly Warning[]): Promise<void> {
     const { settings, status } = this.run;
-    const found = dataWarnings(this.target.namespace, warnings, this.log.mask);
+    const found = byHash(this.target.namespace, (this.risks = [...this.risks, ...warnings]), this.log.mask);
     if (found.size > MAX_WARNINGS)
-      throw new DeployError(`the project has more than ${MAX_WARNINGS} warnings about data`);
+      throw new DeployError(`the project has more than ${MAX_WARNINGS} warnings about data or exposure`);
     // A request that has been answered accepts nothing in later commits.
     const requested = settings.sync.number === status.current.sync ? [] : (settings.sync.accepted ?? []);
     const accepted = new Set([...(this.state.accepted ?? []), ...requested]);

@@ -47,11 +47,6 @@ export const DIFFERENCES: readonly Difference[] = [
     warning: /its VOLUME \/data\/foreign\/inner is kept in the external volume foreign/,
   },
   {
-    title: 'writes to project files',
-    facts: /^storage (change|again) store file\.\/data\/site\/by-store: .* -> none$/,
-    warning: /each pod gets a copy of \.\/site and loses its changes/,
-  },
-  {
     title: 'a mounted directory that the image lacks',
     facts: / file\.\/data\/\w+: 755 0:0 -> 777 0:0$/,
     warning: /every user may write to a mounted directory that the image lacks/,

@@ -267,11 +267,11 @@ describe('the claims of an import', () => {
 });
 
 describe('an import of a single file', () => {
-  it('lacks data if the service can write to the file, unless that holds settings', () => {
+  it('lacks no data, because the file comes with the project', () => {
     const lacks = (mount: string) =>
       planned(`services: {web: {image: web, volumes: ["./up:/up", "${mount}"]}}`, {
         files: ['up/one', 'app.db', 'app.conf'],
       }).mayLackData;
-    assert.deepEqual(['./app.db:/a', './app.db:/a:ro', './app.conf:/a'].map(lacks), [true, false, false]);
+    assert.deepEqual(['./app.db:/a', './app.db:/a:ro', './app.conf:/a'].map(lacks), [false, false, false]);
   });
 });

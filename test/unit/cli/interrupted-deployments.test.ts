@@ -138,12 +138,12 @@ describe('a deployment that was interrupted', function () {
     });
 
     it('stays, as it would have without the interruption', async () => {
-      assert.match((await cli(UP)).err, /not rolled back: the new version of db may have migrated its data/);
+      assert.match((await cli(UP)).err, /not rolled back: the new version of db, web has run/);
       assert.deepEqual([await images(), await records()], [['db:2', 'slow'], []]);
     });
 
     it('stays if only another service is deployed', async () => {
-      assert.match((await cli(`${UP} --no-deps web`)).err, /not rolled back: the new version of db may have migrated/);
+      assert.match((await cli(`${UP} --no-deps web`)).err, /not rolled back: the new version of db, web has run/);
     });
 
     for (const isStopped of [false, true]) {

@@ -213,7 +213,7 @@ describe('the data of a Compose project on an API server', function () {
     const on = (node: string) =>
       `services: {app: {image: x, volumes: ["/srv:/srv"], deploy: {placement: {constraints: [node.hostname == ${node}]}}}}`;
     await cli('up --timeout 1ms', on('h1'));
-    assert.match((await cli('up --timeout 1ms', on('h2'))).err, /The update was rolled back/);
+    assert.match((await cli('up --timeout 1ms --accept --rollback', on('h2'))).err, /The update was rolled back/);
     const { data } = await cluster.client.get(CONFIGMAPS, namespace, 'shop.machines');
     assert.deepEqual(JSON.parse(data?.['homes'] ?? ''), [{ service: 'app', paths: ['/srv'], nodes: ['h1'] }]);
   });

@@ -145,7 +145,7 @@ describe('the plan of a Compose command', function () {
     await stage.cluster.client.patch(CLAIMS, stage.namespace, metadata.name, 'merge', { spec: { volumeName: 'pv' } });
     const warning = /about data: .* which was deployed from .*\/a; if that is another project/;
     assert.doesNotMatch(await must('up'), warning);
-    assert.match(await must('up', 'b'), warning);
+    assert.match(await must('up --accept', 'b'), warning);
     rmSync(join(stage.dir, 'b'), { recursive: true });
     assert.doesNotMatch(await must('up'), /was deployed from/);
   });
@@ -202,7 +202,8 @@ describe('the plan of a Compose command', function () {
     write({ web: { image: 'web', labels: ['traefik.http.routers.a.rule=Host(`panel.test`)'] } });
     await must('up --routes ingress');
     await must('up --routes proxy');
-    assert.match(await must('rollback'), /an Ingress serves panel.test again, without a proxy's passwords/);
+    assert.equal((await cli('rollback')).code, 1);
+    assert.match(await must('rollback --accept'), /an Ingress serves panel.test again, without a proxy's passwords/);
     assert.doesNotMatch(await must('rollback'), /an Ingress serves/);
   });
 
@@ -273,10 +274,10 @@ describe('the plan of a Compose command', function () {
     write({ db: { ...db, image: 'slow' }, web });
     assert.match((await cli('up --timeout 1m --rollback')).err, /The update was rolled back\./);
     stage.history = [];
-    assert.match((await cli('up --timeout 1m')).err, /not rolled back: db is still running/);
+    assert.match((await cli('up --timeout 1m')).err, /not rolled back: the new version of db has run/);
     assert.deepEqual(stage.history, ['-db', '+db']);
     write({ db: { ...db, image: 'db:2' }, web: { ...web, image: 'slow' } });
-    assert.match((await cli('up --timeout 1m')).err, /not rolled back: the new version of db may have migrated/);
+    assert.match((await cli('up --timeout 1m')).err, /not rolled back: the new version of db, web has run/);
   });
 
   it('gives no volume two writers while it takes back an exchange of volumes', async () => {
@@ -341,7 +342,7 @@ describe('the plan of a Compose command', function () {
 
     it("mounts the claim in place of the original's path, whatever is done to the project", async () => {
       write({ db: onPath });
-      await must('up');
+      await must('up --accept');
       await restore(SAVED);
       assert.match(await must('up'), /the files of \/srv\/db\/rows are in the claim path-db/);
       write({ db: { ...onPath, image: 'db:2' } });
@@ -362,10 +363,10 @@ describe('the plan of a Compose command', function () {
       };
       const volumes = { nas: { driver_opts: { type: 'nfs', o: 'addr=nas.test', device: ':/data' } } };
       write({ db: onPath, ...sharing }, volumes);
-      await must('up');
+      await must('up --accept');
       await restore(SAVED);
       write({ db: onPath, ...sharing, device: { image: 'a', devices: ['/dev/ttyUSB0'] } }, volumes);
-      const output = await must('up');
+      const output = await must('up --accept');
       for (const name of [...Object.keys(sharing), 'device']) {
         const refusal = `${name} is not started in this restored copy`;
         assert.ok(output.includes(refusal), output);
@@ -402,7 +403,7 @@ describe('the plan of a Compose command', function () {
 
     it('runs a Job only if it is named, and shares nothing', async () => {
       write({ job, unfinished: job, dump: { ...job, volumes: ['/srv/dumps:/dumps'] } });
-      await must('up');
+      await must('up --accept');
       for (const one of (await list(JOBS)).filter((made) => serviceOf(made) !== 'job')) {
         await stage.cluster.client.delete(JOBS, stage.namespace, one.metadata.name, {
           propagationPolicy: 'Background',
@@ -446,7 +447,8 @@ describe('the plan of a Compose command', function () {
       ['/srv/backups', {}],
     ] as const) {
       write({ job: { ...job, volumes: [`${source}:/backups`] } }, { data });
-      assert.deepEqual([await effectOf('up'), await effectOf('up')], ['+job', ''], JSON.stringify([source, data]));
+      const effects = [await effectOf('up --accept'), await effectOf('up')];
+      assert.deepEqual(effects, ['+job', ''], JSON.stringify([source, data]));
     }
   });
 
@@ -511,13 +513,15 @@ describe('the plan of a Compose command', function () {
           // The objects were recorded with this mode. That of a checkout depends on its umask.
           chmodSync(join(stage.dir, place, 'dump.txt'), 0o644);
           stage.history = [];
-          const text = await must('up', place);
-          // 400d1ee9 did not keep the services of shared volumes on one machine.
-          const moved = release === '400d1ee9' ? ['-app', '+app'] : [];
-          // The single worker gets the tolerations of work that must not run twice.
-          assert.deepEqual(stage.history, place === 'first' ? ['-worker', '+worker', ...moved] : [], text);
+          if (place === 'first') assert.match((await cli('up', place)).err, /worker loses what it wrote to its copy/);
+          const text = await must('up --accept', place);
+          // The writable file gets a claim, which must be on the machine of the Job's other claims.
+          const replaced = place === 'first' ? ['+app', '+worker', '-app', '-worker'] : [];
+          assert.deepEqual(stage.history.toSorted(), replaced, text);
         }
-        assert.deepEqual(await storage(), mounts);
+        const kept = (all: string[]) => all.filter((one) => !one.startsWith('/state,')).sort();
+        assert.deepEqual(kept(await storage()), kept(mounts));
+        assert.match((await storage()).join(' '), /\/state,contents,dump-txt-/);
         for (const { metadata } of claims)
           assert.equal(
             (await stage.cluster.client.get(CLAIMS, stage.namespace, metadata.name)).metadata.uid,

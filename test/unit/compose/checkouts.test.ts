@@ -17,15 +17,15 @@ describe('a project that is deployed again', () => {
   });
 
   it('keeps the modes of read-only files that differ only by a umask', () => {
-    function modeAfter(mode: number, flag: string): number {
-      const compose = file(`volumes: ["./a:/a:${flag}"]`);
+    function modeAfter(mode: number): number {
+      const compose = file('volumes: ["./a:/a:ro"]');
       const itemOf = (one: ReturnType<typeof translated>) =>
         one.pod('db').volumes[0].projected.sources[0].configMap.items[0];
       const before = translated(compose, { a: 'text' });
       itemOf(before).mode = mode;
       return itemOf(translated(compose, { a: 'text' }, { existing: before.objects })).mode;
     }
-    assert.deepEqual([modeAfter(0o664, 'ro'), modeAfter(0o755, 'ro'), modeAfter(0o664, 'rw')], [0o664, 0o644, 0o644]);
+    assert.deepEqual([modeAfter(0o664), modeAfter(0o755)], [0o664, 0o644]);
   });
 });
 

@@ -17,7 +17,7 @@ import { COMPARISON, copyProject, PROJECTS, UNRUNNABLE, variablesOf } from '../.
 
 const ROOT = join(COMPARISON, '../../..');
 /** These numbers may only go down. */
-const MOST = { differences: 17, excusedKinds: 67, excusedFacts: 248, keysNotRun: 35 };
+const MOST = { differences: 16, excusedKinds: 65, excusedFacts: 246, keysNotRun: 35 };
 /** The reader resolves these before the translation. */
 const KEYS_OF_READER = [
   'include',

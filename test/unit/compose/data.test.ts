@@ -90,7 +90,11 @@ describe("a Compose project's data", () => {
     const later = translated(compose, { 'a.pem': 'a', 'conf/a': 'a', 'data/imported': 'a' }, first);
     assert.deepEqual(
       later.warnings.flatMap((one) => /\S+(?= is not mounted)/.exec(one) ?? []),
-      ['./a.pem', './conf'],
+      ['./a.pem'],
+    );
+    assert.deepEqual(
+      later.all('PersistentVolumeClaim').map(({ metadata }) => metadata.annotations['compose.skein.dev/files']),
+      ['[]', '["a"]', '["imported"]'],
     );
     assert.equal(saying(translated(compose, {}, first), late), 0);
   });
@@ -126,7 +130,7 @@ describe("a Compose project's data", () => {
       [undefined, '120', undefined],
     );
     for (const result of [lossy, project('storage_class: skein-async')])
-      assert.match(said(result), /fail over to copies and lose the last writes, even synced ones: rows,/);
+      assert.match(said(result), /fail over to copies and lose the last writes, even synced ones: rows$/);
     assert.match(said(project('storage_class: skein-async, max_loss: 0s')), /its volumes wait/);
     for (const text of ['10s', '169h'])
       assert.throws(() => project(`max_loss: ${text}`), /must be 0s, or from 30s to 168h/);
@@ -461,8 +465,8 @@ volumes: {a: , b: }`;
   it('comes first among the warnings, which are grouped', () => {
     const warnings = new Warnings();
     for (const [line, key] of ['a.logging', 'b.logging', 'a.logging'].entries())
-      warnings.add({ file: 'c.yaml', line: (line % 2) + 1 }, `${key}: no effect`, { key });
-    warnings.add({ file: 'c.yaml', line: 9 }, 'b.volumes: lost', { key: 'b.volumes', isAboutData: true });
+      warnings.add({ file: 'c.yaml', line: (line % 2) + 1 }, `${key}: no effect`, { key, kind: 'difference' });
+    warnings.add({ file: 'c.yaml', line: 9 }, 'b.volumes: lost', { key: 'b.volumes', kind: 'data' });
     assert.deepEqual(warnings.lines(), [
       'Warning about data: c.yaml:9: b.volumes: lost',
       'Warning: c.yaml:1: a.logging: no effect',

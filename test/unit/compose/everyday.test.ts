@@ -73,10 +73,11 @@ describe('an everyday Compose file', () => {
 
   describe('with empty directories', () => {
     const compose = app('volumes: [./site:/site]');
+    const copied = app('volumes: [./site:/site:ro]');
 
     it('has them in a copy, and every user may write where the project allows it', async () => {
       const { project, files, warn } = read({
-        files: { 'compose.yaml': compose, 'site/cache/.gitkeep': '', 'site/open/a': '' },
+        files: { 'compose.yaml': copied, 'site/cache/.gitkeep': '', 'site/open/a': '' },
       });
       const withMode = (path: string) =>
         files.stat(path) && { ...files.stat(path)!, mode: path.endsWith('/open') ? 0o777 : 0o755 };
@@ -99,9 +100,9 @@ describe('an everyday Compose file', () => {
     });
 
     it('leaves the pod of an earlier release as it is, at every up', () => {
-      const plain = translated(compose, { 'site/a': 'a' });
+      const plain = translated(copied, { 'site/a': 'a' });
       const after = (workload: Json) =>
-        translated(compose, { 'site/a': 'a', 'site/cache/.keep': '' }, { existing: [workload] });
+        translated(copied, { 'site/a': 'a', 'site/cache/.keep': '' }, { existing: [workload] });
       const current = plain.workload('app');
       const first = after({ ...current, metadata: { ...current.metadata, annotations: {} } });
       assert.deepEqual(
@@ -166,14 +167,14 @@ describe('an everyday Compose file', () => {
   it('is told only the differences that apply to it', () => {
     const told = (keys: string) => {
       const { translation, warnings } = translated(app(keys, 'secrets: {key: {file: a}}'), { a: 'a' });
-      return [...generalDifferences(translation), ...warnings].join('\n');
+      return [...generalDifferences(translation).details!, ...warnings].join('\n');
     };
     const cases: [text: RegExp, applies: string, doesNot: string][] = [
       [/loses what it wrote/, '', 'read_only: true'],
       [/two containers at once.*: app/, 'expose: [80]', ''],
       [/drained or cut off: app/, '', 'volumes: [/data]'],
-      [/every user may write/, 'volumes: [/data]', 'volumes: [./a:/a], secrets: [key]'],
-      [/copied files/, 'volumes: [./a:/a]', 'secrets: [key]'],
+      [/every user may write/, 'volumes: [/data]', 'volumes: [./a:/a:ro], secrets: [key]'],
+      [/copied files/, 'volumes: [./a:/a:ro]', 'secrets: [key]'],
       [/secrets and configs/, 'secrets: [key]', 'volumes: [./a:/a]'],
       [/selinux/, 'volumes: ["/srv:/a:z"]', 'volumes: ["./a:/a:z"]'],
     ];

@@ -105,7 +105,7 @@ describe('translating a Compose project', () => {
   it('makes a volume of a missing directory, and keeps it one when files appear there', () => {
     const compose = web('volumes: [./data:/data]');
     const { name } = translated(compose).all('PersistentVolumeClaim')[0].metadata;
-    assert.equal(translated(compose, { 'data/a': 'a' }).all('PersistentVolumeClaim').length, 0);
+    assert.notEqual(translated(compose, { 'data/a': 'a' }).all('PersistentVolumeClaim')[0].metadata.name, name);
     assert.equal(
       translated(compose, { 'data/a': 'a' }, { claims: [{ metadata: { name } }] }).pod('web').volumes[0]
         .persistentVolumeClaim.claimName,

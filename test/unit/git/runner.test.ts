@@ -5,14 +5,13 @@ import { dataOf, RUNNER_LABEL, type GitDeployment, type GitSettings } from '../.
 import { branchesIn } from '../../../src/git/repository/branches.js';
 import { parseAddress } from '../../../src/git/repository/remote.js';
 import { statusRequest } from '../../../src/git/runner/commit-status.js';
-import { dataWarnings } from '../../../src/git/runner/data-warnings.js';
 import { runsAgain } from '../../../src/git/runner/deploy.js';
 import { DeploymentLog, maskOf, MAX_LOG_CHARACTERS } from '../../../src/git/runner/log.js';
 import { historyAfter, MAX_HISTORY } from '../../../src/git/runner/history.js';
 import { pauseMs } from '../../../src/git/runner/poll.js';
 import { withAbsences } from '../../../src/git/runner/slots.js';
 import { settingsOf, type AddFlags } from '../../../src/cli/git/settings.js';
-import { Warnings } from '../../../src/compose/warnings.js';
+import { byHash, isRisk, Warnings } from '../../../src/compose/warnings.js';
 import { diskRefusal } from '../../../src/features/builds/disk-limit.js';
 import { ADDRESS } from './commit.js';
 
@@ -128,8 +127,11 @@ describe('the Git runner', () => {
       const warnings = new Warnings();
       for (const key of services.map((one) => `services.${one}.volumes[${line}]`))
         for (const isAboutData of [true, false])
-          warnings.add({ file: 'compose.yaml', line }, `${key}: ${isAboutData}`, { key, isAboutData });
-      return [...dataWarnings('shop', warnings.aboutData(), (text) => text).keys()];
+          warnings.add({ file: 'compose.yaml', line }, `${key}: ${isAboutData}`, {
+            key,
+            kind: isAboutData ? 'data' : 'difference',
+          });
+      return [...byHash('shop', warnings.all().filter(isRisk)).keys()];
     }
     assert.deepEqual(hashes(1, 'a', 'b'), hashes(2, 'a', 'b'));
     // Release 0.4.0 has stored these for the same warning.

@@ -13,6 +13,7 @@ import { isBlank, requestedBytes, type ClaimPlan } from '../../../compose/transl
 import { shortHash } from '../../../compose/translate/names.js';
 import type { KnownImage } from '../../../compose/translate/options.js';
 import type { Translation } from '../../../compose/translate/translate.js';
+import { aboutData, type Warning } from '../../../compose/warnings.js';
 import type { ConnectionFlags } from '../../connection.js';
 import type { CliContext } from '../../context.js';
 import { execSocket } from '../../exec-socket.js';
@@ -37,6 +38,8 @@ const AGAIN = 'No service was started. Run skein up --import again to go on.';
 
 export interface ImportDeps {
   readonly client: ProjectClient;
+  /** Rejects unless the user accepts the risks among them. */
+  readonly announce: (warnings: readonly Warning[]) => Promise<void>;
   readonly context: CliContext;
   readonly project: Project;
   readonly flags: ConnectionFlags & { readonly allowMissingData?: true };
@@ -81,8 +84,7 @@ export class Import {
           'and give sudo the variables of your shell that the project needs with --preserve-env=NAME,NAME',
       );
     await this.docker.checkLocal();
-    for (const text of await localImageWarnings(this.docker, draft, this.deps.client.namespace))
-      this.warn(text, 'Warning');
+    for (const text of await localImageWarnings(this.docker, draft, this.deps.client.namespace)) this.warn(text);
   }
 
   /** `translated` translates the project as if it had only the given claims. */
@@ -99,8 +101,7 @@ export class Import {
     const plan = planImport({ project, translation, containers, volumes, files: { ...diskFiles, isEmpty } });
     const names = plan.claims.map(({ name }) => name);
     refuseOtherData(claims, names);
-    for (const text of [...plan.warnings, ...(await movedTagWarnings(this.docker, project.name, containers, images))])
-      this.warn(text);
+    for (const text of plan.warnings) this.warn(text);
     if (names.length === 0) {
       throw new CliError(
         `this machine has no data of the project ${project.name}; give the name that docker compose ls --all shows with -p, or leave out --import`,
@@ -113,14 +114,11 @@ export class Import {
           'If nothing that you need is missing, add --allow-missing-data.',
       );
     }
-    for (const { name, plan: claim, parts } of plan.claims) {
+    const moved = await movedTagWarnings(this.docker, project.name, containers, images);
+    await this.deps.announce([...plan.hostPaths, ...moved].map(aboutData));
+    for (const { name, parts } of plan.claims)
       for (const { shown, path } of parts)
         this.say(`import ${shown} into volume ${name}${path && `, directory ${path}`}`);
-      if (claim.origin.startsWith('./'))
-        this.warn(
-          `later changes in ${claim.origin} will not reach the services; add :ro to its mounts if it holds no data`,
-        );
-    }
     await this.refuseWriters(plan.claims);
     const jobs: Job[] = [];
     for (const claim of plan.claims) jobs.push(await measured(claim));
@@ -133,7 +131,6 @@ export class Import {
       this.warn(
         'Docker starts containers with restart: always again when it restarts, and they would take their ports back; ' +
           `prevent that with docker update --restart=no $(docker compose -p ${project.name} ps -aq)`,
-        'Warning',
       );
     }
   }
@@ -342,8 +339,8 @@ export class Import {
     this.deps.context.stdout.write(`${printable(text)}\n`);
   }
 
-  private warn(text: string, kind = 'Warning about data'): void {
-    this.deps.context.stderr.write(`${kind}: ${printable(text)}\n`);
+  private warn(text: string): void {
+    this.deps.context.stderr.write(`Warning: ${printable(text)}\n`);
   }
 }
 

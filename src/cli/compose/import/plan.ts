@@ -8,10 +8,11 @@ import { posix } from 'node:path';
 import type { KubeObject } from '../../../api/object.js';
 import type { Files } from '../../../compose/files.js';
 import type { Project } from '../../../compose/read/project.js';
-import { child, entriesOf, itemsOf, textAt } from '../../../compose/read/tree.js';
+import { child, entriesOf, textAt } from '../../../compose/read/tree.js';
 import { pathBelow } from '../../../compose/translate/attach.js';
 import type { ClaimPlan } from '../../../compose/translate/claims.js';
 import { DIRECTORY_ANNOTATION, objectName } from '../../../compose/translate/names.js';
+import { isForFiles } from '../../../compose/translate/project-directories.js';
 import type { Translation } from '../../../compose/translate/translate.js';
 import { CliError } from '../../failure.js';
 import { printable } from '../../printers/printable.js';
@@ -62,6 +63,8 @@ export interface ImportPlan {
   readonly warnings: readonly string[];
   /** Whether a service may start without data that it had in Docker. The warnings say which. */
   readonly mayLackData: boolean;
+  /** Warnings about the paths of machines, which are not imported. */
+  readonly hostPaths: readonly string[];
 }
 
 /** A place in a claim that something should be copied to. */
@@ -123,6 +126,7 @@ function wishesByName(survey: Survey): Wish[] {
     const [directory, volume] = [metadata.annotations?.[DIRECTORY_ANNOTATION], volumes.get(claim)];
     const lack = (what: string) => `${what} does not exist, so the volume ${claim} starts empty`;
     if (directory !== undefined) {
+      if (isForFiles(project.directory, directory, claim)) return [];
       const source = directorySource(survey, posix.resolve(project.directory, directory), directory);
       return [{ claim, path: '', source, lack: lack(directory), isDirectory: true }];
     }
@@ -212,35 +216,6 @@ function leftovers(survey: Survey, copied: readonly string[]): string[] {
   );
 }
 
-/** Such files are usually mounted without `:ro`, and never written. The translation warns of each. */
-const SETTINGS =
-  /(\.(conf|cfg|cnf|ini|ya?ml|toml|xml|env|properties|template|sh|sql|js|py|php|html|css|pem|crt|key)|\/Caddyfile)$/;
-
-/** Single files that a service can write to. A claim holds only directories, so each pod gets a new copy of them. */
-function writtenFiles({ project, translation, files }: Survey): string[] {
-  const isCopied = (key: string, target: string) =>
-    translation.services.some(({ workload }) => {
-      const mount = containersOf(workload)
-        .find(({ name }) => name === objectName(key))
-        ?.volumeMounts?.find(({ mountPath }) => mountPath === target);
-      return (
-        !mount?.readOnly &&
-        templateOf(workload)?.spec?.volumes?.some(({ name, projected }) => projected && name === mount?.name)
-      );
-    });
-  return [...entriesOf(child(project.model, 'services'), 'services')].flatMap(([key, service]) =>
-    itemsOf(child(service, 'volumes'), 'volumes')
-      .filter((mount) => isCopied(key, textAt(mount, 'target')))
-      .map((mount) => textAt(mount, 'source'))
-      .filter((path) => files.stat(path)?.kind === 'file' && !SETTINGS.test(path))
-      .map(
-        (path) =>
-          `./${posix.relative(project.directory, path)} is a single file, so what ${key} writes to it is lost with each pod; ` +
-          'mount a directory that has it, or add :ro if it holds no data',
-      ),
-  );
-}
-
 const hostPathWarnings = ({ homes }: Translation) =>
   homes.flatMap(({ service, paths, nodes }) =>
     paths.map(
@@ -290,10 +265,11 @@ export function planImport(survey: Survey): ImportPlan {
     });
     return { ...claim, parts };
   });
-  const left = [...leftovers(survey, copied), ...writtenFiles(survey)];
+  const left = leftovers(survey, copied);
   return {
     claims: claims.filter(({ parts }) => parts.length > 0),
-    warnings: [...unmet.map(({ lack }) => lack), ...warnings, ...left, ...hostPathWarnings(survey.translation)],
+    warnings: [...unmet.map(({ lack }) => lack), ...warnings, ...left],
+    hostPaths: hostPathWarnings(survey.translation),
     mayLackData: left.length > 0 || unmet.some(({ isDirectory }) => !isDirectory),
   };
 }

@@ -1,6 +1,7 @@
 /**
  * Reads and changes files in a claim as root, while containers may change it too. No step follows a symbolic link or
- * writes into an existing file, so nothing outside the claim can be reached. Each change is on the disk when it resolves.
+ * writes into an existing file, so nothing outside the claim can be reached. Each change is on the disk when it
+ * resolves.
  */
 import { chmod, chown, mkdir, open, rename, rm, rmdir, unlink } from 'node:fs/promises';
 import { syncDirectory } from '../../../base/directories.js';

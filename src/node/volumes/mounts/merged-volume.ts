@@ -1,8 +1,8 @@
 /**
- * Brings a project's files into a claim: what the project has changed since the last merge, unless a service has changed
- * it too. In that case nothing is changed. A merge can be interrupted at any step, and be followed by that of any
- * version. Another pod may use the claim meanwhile, and its write to a file in the moment of that file's replacement is
- * lost, as it would be to an editor.
+ * Brings a project's files into a claim: what the project has changed since the last merge, unless a service has
+ * changed it too. In that case nothing is changed. A merge can be interrupted at any step, and be followed by that of
+ * any version. Another pod may use the claim meanwhile, and its write to a file in the moment of that file's
+ * replacement is lost, as it would be to an editor.
  */
 import { posix } from 'node:path';
 import { DIRECTORY_MARK } from '../../../api/skein/docker-annotations.js';

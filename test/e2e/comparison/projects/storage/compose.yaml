@@ -19,7 +19,16 @@ services:
           source: ./empty,
           target: /data/empty,
           bind: { create_host_path: true },
-          x-skein: { size: 100m, storage_class: skein-local, backup: true, points: false, max_loss: 0s },
+          x-skein:
+            {
+              size: 100m,
+              storage_class: skein-local,
+              backup: true,
+              points: false,
+              max_loss: 0s,
+              fill: true,
+              on_conflict: service,
+            },
         }
       - ./site:/data/site
       - { type: tmpfs, target: /data/memory, tmpfs: { size: 2m } }
