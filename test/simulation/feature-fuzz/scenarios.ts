@@ -287,7 +287,8 @@ const federation = (world: FeatureWorld): Scenario => ({
     // Only a rehearsal with all of the tenant's objects finds that this is missing.
     const spec = { ...CLAIM, storageClassName: 'absent' };
     await world.create(kinds.PERSISTENTVOLUMECLAIMS, '', { metadata: { namespace: TENANT, name: 'last' }, spec });
-    for (const name of [TENANT, BYSTANDER]) await world.create(PROTECTIONS, name, { spec: { peer: 'standby' } });
+    for (const name of [TENANT, BYSTANDER])
+      await world.create(PROTECTIONS, name, { spec: { peer: 'standby', volumesMayDiverge: true } });
     const standby = (name: string) => conditionOf(world.find(PROTECTIONS, name) as Protection, STANDBY_READY);
     await world.until('the standby is ready', () => standby(BYSTANDER)?.status === 'True');
     await world.until('the tenant is rehearsed', () =>
