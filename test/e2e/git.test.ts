@@ -37,7 +37,7 @@ describe('skein git', function () {
     await serves(':8080', 'TWO');
   });
 
-  it('takes over a project of skein up without a change, and without privileges', async () => {
+  it('takes over a project of skein up without a change and without privileges, and merges pushed files into its data', async () => {
     const clone = await server.create('blog');
     const volumes = [...WEB.volumes, './data:/data', '/etc/localtime:/etc/localtime:ro'];
     await clone.push({
@@ -50,8 +50,13 @@ describe('skein git', function () {
     });
     const { code, stderr } = await skein('up', '--project-directory', clone.directory);
     assert.equal(code, 0, stderr);
-    const flags = ['--adopt', 'blog', '--env-file', `${clone.directory}/.env`];
+    const flags = ['--adopt', 'blog', '--interval', '2s', '--env-file', `${clone.directory}/.env`];
     assert.match(await git(['add', 'blog', ...server.flags('blog'), ...flags]), /No changes\.[^]*at localhost there/);
+    const inWeb = async (script: string) =>
+      (await skein('exec', '--project-directory', clone.directory, 'web', 'sh', '-c', script)).stdout;
+    await inWeb('echo written >/data/own');
+    await ends('blog', await clone.push({ 'data/settings': 'pushed\n' }), 'Deployed');
+    assert.equal(await inWeb('cat /data/own /data/settings'), 'written\npushed\n');
     await git(['remove', 'blog', '--yes']);
   });
 });

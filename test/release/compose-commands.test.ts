@@ -119,7 +119,7 @@ describe('the commands of a Compose project', function () {
     await write('slow', { app: app('echo begun >>/data/log; until [ -e /go ]; do sleep 1; done') }, { data: {} });
     assert.match(
       await type('up --timeout 25s', 1),
-      /timed out .*did not pass[^]*not rolled back: app is still running/,
+      /timed out .*did not pass[^]*not rolled back: the new version of app has run, and the volume data has changed/,
     );
     await inside('app', 'touch /go');
     await type('up');

@@ -107,7 +107,7 @@ describe('a Compose project with PostgreSQL on three hosts', function () {
 
   it('is rolled back without a failed request', async () => {
     await project.write({ '.env': 'VERSION=broken\n' });
-    const { result, versions } = await underLoad(() => project.skein('up'));
+    const { result, versions } = await underLoad(() => project.skein('up', '--rollback'));
     console.log(result.stdout + result.stderr.slice(result.stderr.indexOf('error:')));
     assert.match(result.stderr, /The update was rolled back\.\n$/);
     assert.deepEqual(versions, ['2']);

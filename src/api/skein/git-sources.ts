@@ -55,7 +55,7 @@ const isSettings = record({
   /** The projects that run a commit or tag in place of the branch. `ref` is an id, or the whole name of a tag. */
   pins: optional(listOf(record({ namespace: text, ref: text }))),
   /**
-   * The user's last request to look now. `accepted` has the hashes of warnings about data, and `forced` the namespaces
+   * The user's last request to look now. `accepted` has the hashes of accepted warnings, and `forced` the namespaces
    * to deploy in any case. With `pulls`, tags are pulled again where `pull_policy` asks for that.
    */
   sync: record({ number, isForced: optional(flag), accepted: texts, forced: texts, pulls: optional(flag) }),
@@ -68,7 +68,7 @@ export type GitSettings = Of<typeof isSettings>;
  * | `Deploying` | it is under way, or was interrupted | at once |
  * | `Deployed` | `up` has succeeded | when its files change |
  * | `Waiting` | an image or the builder is not available | by itself |
- * | `Held` | it has a new warning about data | when its files change, or at `sync` |
+ * | `Held` | it has a new warning about data or exposure | when its files change, or at `sync` |
  * | `Failed` | it was refused, or `up` has failed | when its files change, or at `sync` |
  * | `Removing` | the namespace of a preview is being emptied | at once |
  */
@@ -87,7 +87,7 @@ const isDeployment = record({
   sync: number,
   /** A keyed hash of all that the project has read. */
   digest: optional(text),
-  /** The hashes of the warnings about data that were accepted, and of those that wait for it. */
+  /** The hashes of the warnings that were accepted, and of those that wait for it. */
   accepted: texts,
   pending: texts,
   built: optional(listOf(record({ service: text, digest: text, image: text }))),

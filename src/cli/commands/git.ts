@@ -53,7 +53,7 @@ const addOptions = (command: Command): Command =>
     .option('--timeout <duration>', 'How long services may take to become healthy (default: 5m)')
     .option('--storage-class <name>', 'Storage class of new volumes')
     .option('--adopt <namespace>', 'Deploy into this namespace although it exists; repeatable', repeated)
-    .option('--accept', 'Accept the warnings about data of this deployment')
+    .option('--accept', "Accept this deployment's warnings about data and exposure")
     .option(
       '--keep-encrypted <pattern>',
       'Do not decrypt the files with this path in the repository; repeatable',
@@ -153,7 +153,7 @@ export function configure(command: Command, context: CliContext): void {
       (await operations()).logs(await open(name, flags, context), only, flags, context),
     );
   ofSource('sync', 'Poll now, try again what has failed, and wait for the result')
-    .option('--accept', 'Accept the warnings about data that hold a deployment back')
+    .option('--accept', 'Accept the warnings that hold a deployment back')
     .option('--force', 'Also deploy the projects whose files have not changed')
     .option('--no-wait', 'Do not wait')
     .action(async (name: string, flags: ConnectionFlags & SyncFlags) =>

@@ -158,7 +158,7 @@ export function deployments(cluster: Cluster): void {
     await ends('home', commit, 'Deployed');
   });
 
-  it('refuses a host path and a new name, and holds a new warning about data until it is accepted', async () => {
+  it('refuses a host path and a new name, and holds a new warning about exposure until it is accepted', async () => {
     const refusal = async (changes: Record<string, string>) =>
       (await ends('home', await clone.push(changes), 'Failed')).message ?? '';
     assert.match(await refusal(shop({ volumes: [`${server.folder}:/www`] })), /violates PodSecurity.*--privileged/);
@@ -166,7 +166,7 @@ export function deployments(cluster: Cluster): void {
       await refusal({ 'stacks/shop/compose.yaml': composeFile({ web: WEB }, { name: 'other' }) }),
       /is now named other/,
     );
-    await ends('home', await clone.push(shop({ volumes: ['./www:/www'] })), 'Held');
+    await ends('home', await clone.push(shop({ logging: { driver: 'none' } })), 'Held');
     assert.match(await git(['sync', 'home', '--accept']), /Project shop is up[^]*home is up to date/);
   });
 

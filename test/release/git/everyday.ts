@@ -195,9 +195,12 @@ export function everyday(cluster: Cluster): void {
     assert.match(await git(['add', 'diary', '--allow-path', `${media}/films`], 1), /cannot both be allowed/);
   });
 
-  it('holds a file that is committed to a directory which has become a volume', async () => {
-    const { message = '' } = await ends('diary', await clone.push({ 'data/settings': '' }), 'Held');
-    assert.match(message, /what Git has at \.\/data does not arrive/);
+  it('brings a committed file into a directory that has become a volume, and holds its removal', async () => {
+    await inPod('echo service >/data/own');
+    await ends('diary', await clone.push({ 'data/settings': 'pushed\n', 'data/more': '' }), 'Deployed');
+    assert.equal(await inPod('cat /data/settings /data/own'), 'pushed\nservice\n');
+    const { message = '' } = await ends('diary', await clone.push({ 'data/settings': null }), 'Held');
+    assert.match(message, /the project no longer has \.\/data\/settings/);
   });
 
   it('connects a proxy and a project on its network, and replaces neither at the next deployment', async () => {

@@ -67,7 +67,7 @@ describe('sleeping pods on a real host', function () {
     await importImage('moving:1', tag(1));
     await example.write({ 'compose.yaml': await cluster.example('sleep/compose.yaml') });
     const { stdout, stderr } = await example.must('up');
-    assert.match(stdout + stderr, /Warning about data: .*files outside volumes are lost at each sleep, and timers/);
+    assert.match(stdout + stderr, /Warning: .*files outside volumes are lost at each sleep, and timers/);
 
     await pods.add('silent', { port: PORTS.silent, container: running('trap exit TERM; nc -ll -p 80 -e cat & wait') });
     await pods.ready('silent');
