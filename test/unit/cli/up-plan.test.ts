@@ -380,7 +380,7 @@ describe('the plan of a Compose command', function () {
       await stage.cluster.client.patch(CONFIGMAPS, stage.namespace, record, 'merge', {
         metadata: { annotations: { [key]: null } },
       });
-      assert.equal(await effectOf('up db path'), '+path');
+      assert.equal(await effectOf('up db path --accept'), '+path');
       await assertOnClaim();
     });
 
