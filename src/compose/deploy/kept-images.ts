@@ -14,13 +14,19 @@ import { isClaim, isWorkload, type ProjectClient } from './project-client.js';
 
 /** On a workload: `pull` has found a newer image, which the next `up` deploys. */
 export const PULLED = 'compose.skein.dev/pulled';
-/** On a claim, which outlives `down`: the images of the services that have been removed. */
+/** On the objects of {@link carriersIn}: the images of the services that have been removed. */
 const LAST_IMAGES = 'compose.skein.dev/last-images';
 
 type Images = ReadonlyMap<string, KnownImage>;
 
-const lastImages = (existing: readonly KubeObject[]): Images =>
-  new Map(existing.filter(isClaim).flatMap(({ metadata }) => parseImageRecords(metadata.annotations?.[LAST_IMAGES])));
+/** What outlives `down` together with the project's data: its claims, and the record of its paths of machines. */
+const carriersIn = ({ existing, machines: { record, homes } }: Observed): KubeObject[] => [
+  ...existing.filter(isClaim),
+  ...(record && homes.some(({ paths }) => paths.length > 0) ? [record] : []),
+];
+
+const lastImages = (carriers: readonly KubeObject[]): Images =>
+  new Map(carriers.flatMap(({ metadata }) => parseImageRecords(metadata.annotations?.[LAST_IMAGES])));
 
 /** Whether `pull` has fetched an image of this name that no `up` has deployed yet. */
 export const awaitsUp = (reference: string, existing: readonly KubeObject[]): boolean =>
@@ -37,7 +43,8 @@ const runningIds = ({ service, reference }: ImageWish, pods: readonly Pod[]) =>
     .flatMap(({ name, imageID }) => (name === objectName(service) && digestOf(imageID) ? imageID : []));
 
 /** An image without settings has yet to be read. Undefined if the tag has to be resolved. Pure. */
-export function keptImage(wish: ImageWish, { existing, machines }: Observed): KnownImage | undefined {
+export function keptImage(wish: ImageWish, observed: Observed): KnownImage | undefined {
+  const { existing, machines } = observed;
   const { service, reference } = wish;
   if (reference.includes('@')) return undefined;
   const recorded = recordedImages(existing);
@@ -52,48 +59,44 @@ export function keptImage(wish: ImageWish, { existing, machines }: Observed): Kn
   // A machine that got the image from a peer does not know its digest, but can find out.
   if (id !== undefined) return id === own?.id && id.includes('@') ? { ...own, isPinned: true } : unread(reference, id);
   const shared = [...recorded.values()].find((one) => isNamed(one) && one.isPinned);
-  const other = shared ?? (live ? undefined : [lastImages(existing).get(service)].find(isNamed));
+  const other = shared ?? (live ? undefined : [lastImages(carriersIn(observed)).get(service)].find(isNamed));
   return other && unread(reference, other.id);
 }
 
 const unread = (reference: string, id: string): KnownImage => ({ reference, id, isPinned: false });
 
-/** Notes these images on the project's claims, and forgets those that are undefined. */
+/** Notes these images, and forgets those that are undefined. */
 async function remember(
   client: ProjectClient,
-  existing: readonly KubeObject[],
+  carriers: readonly KubeObject[],
   images: ReadonlyMap<string, KnownImage | undefined>,
 ) {
   // A tag that no registry has moves only when somebody builds or imports the image.
-  const records = [...new Map([...lastImages(existing), ...images])].flatMap(([key, one]) =>
+  const records = [...new Map([...lastImages(carriers), ...images])].flatMap(([key, one]) =>
     one?.id.includes('@') ? [[key, imageRecord({ ...one, settings: undefined })] as const] : [],
   );
   const text = records.length > 0 ? JSON.stringify(Object.fromEntries(records)) : undefined;
-  for (const claim of existing.filter(isClaim))
-    if (claim.metadata.annotations?.[LAST_IMAGES] !== text)
-      await client.patch(claim, { metadata: { annotations: { [LAST_IMAGES]: text ?? null } } });
+  for (const carrier of carriers)
+    if (carrier.metadata.annotations?.[LAST_IMAGES] !== text)
+      await client.patch(carrier, { metadata: { annotations: { [LAST_IMAGES]: text ?? null } } });
 }
 
 /** Notes the images of workloads that are about to be removed, unless `pull` has found newer ones. */
-export function rememberRemoved(
-  client: ProjectClient,
-  existing: readonly KubeObject[],
-  removed: readonly KubeObject[],
-) {
+export function rememberRemoved(client: ProjectClient, observed: Observed, removed: readonly KubeObject[]) {
   const images = Array.from(recordedImages(removed), ([key, one]): [string, KnownImage | undefined] => [
     key,
     one.isPinned && !awaitsUp(one.reference, removed) ? one : undefined,
   ]);
   return remember(
     client,
-    existing.filter((one) => !removed.includes(one)),
+    carriersIn(observed).filter((one) => !removed.includes(one)),
     new Map(images),
   );
 }
 
 /** What a pull has found for services that `down` has removed replaces what they ran. */
-export async function rememberPulls(client: ProjectClient, existing: readonly KubeObject[], pulled: Images) {
-  const [last, deployed] = [lastImages(existing), recordedImages(existing)];
+export async function rememberPulls(client: ProjectClient, observed: Observed, pulled: Images) {
+  const [last, deployed] = [lastImages(carriersIn(observed)), recordedImages(observed.existing)];
   const moved = [...pulled].filter(([key, { id }]) => !deployed.has(key) && (last.get(key)?.id ?? id) !== id);
-  if (moved.length > 0) await remember(client, existing, new Map(moved));
+  if (moved.length > 0) await remember(client, carriersIn(observed), new Map(moved));
 }

@@ -43,7 +43,12 @@ export async function readMachines(client: ProjectClient): Promise<Machines> {
   const [nodes, pods, record] = await Promise.all([client.nodes(), client.pods(), client.find(recordOf(client))]);
   const homes = parseNote((record as ConfigMap | undefined)?.data?.['homes']);
   const own = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
-  return { nodes: nodes && byPreference(nodes, own), pods, homes: Array.isArray(homes) ? homes.filter(isHome) : [] };
+  return {
+    nodes: nodes && byPreference(nodes, own),
+    pods,
+    homes: Array.isArray(homes) ? homes.filter(isHome) : [],
+    record,
+  };
 }
 
 const writeHomes = (client: ProjectClient, homes: readonly Home[]) =>

@@ -70,7 +70,7 @@ async function pinImages(session: Session, chosen: Translation, observed: Observ
   const found = await inspectImages(client, inspections, known, timeoutMs, session);
   await rememberPulls(
     client,
-    existing,
+    observed,
     new Map([...found].filter(([key]) => asked.some((one) => one.service === key))),
   );
   return found;

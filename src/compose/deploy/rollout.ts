@@ -63,8 +63,7 @@ export class Rollout {
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     const removed = before.flatMap((one) => (one.type === 'remove' ? one.objects : []));
     // The next `up` after `down` starts the same images on the data that has stayed.
-    if (steps.length === 0 && removed.some(isWorkload))
-      await rememberRemoved(this.client, this.observed.existing, removed);
+    if (steps.length === 0 && removed.some(isWorkload)) await rememberRemoved(this.client, this.observed, removed);
     await this.perform(before);
     if (steps.length === 0) return;
     for (;;) {

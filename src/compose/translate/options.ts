@@ -30,6 +30,8 @@ export interface Machines {
   /** The project's pods. */
   readonly pods: readonly Stored<Pod>[];
   readonly homes: readonly Home[];
+  /** The ConfigMap that has the homes. */
+  readonly record?: Stored | undefined;
 }
 
 export interface TranslateOptions {

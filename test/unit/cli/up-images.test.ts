@@ -37,6 +37,14 @@ describe('the images of a Compose project', function () {
     assert.equal(await imageOf('db'), `db@${digest(2)}`);
   });
 
+  it("stay through down if the project's data is in a path of a machine", async () => {
+    write({ db: { image: 'db', volumes: ['/srv/rows:/data'] } }, {});
+    await must('up --accept');
+    newest = 2;
+    for (const line of ['down', 'up']) await must(line);
+    assert.equal(await imageOf('db'), `db@${digest(1)}`);
+  });
+
   it('are pinned to what runs in a project that names tags, and no Job runs again for that', async () => {
     stage.read = () => ({ id: 'unknown', settings: {} });
     write({ db, job: { image: 'db', restart: 'no' } });
