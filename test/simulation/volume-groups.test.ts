@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
 import { COPIES, nodesOfVolume } from '../../src/api/storage/claims.js';
 import { FOLLOWERS, GIVE_UP, LINKS, linksOf } from '../../src/api/storage/lease-notes.js';
+import { failoverText, pendingFailovers } from '../../src/api/storage/pending-failovers.js';
 import { groupAt } from '../../src/node/volumes/replicated/groups.js';
 import {
   LEASE_NAMESPACE,
@@ -150,8 +151,8 @@ describe('the record of a group of volumes', function () {
     await world.api.delete(NODES, '', 'a');
     b.acquire('data');
     await until('the claim says what to do', () => members() === 'wal' && world.tally.has('VolumeDataMissing'));
-    await annotate('wal', { [GIVE_UP]: 'b' });
     c.acquire('wal');
+    await until('the command can name that', () => world.failOver());
     await until('both are made', () => b.image.volume !== undefined && c.imageOf('wal').volume !== undefined);
   });
 
@@ -207,6 +208,52 @@ describe('the record of a group of volumes', function () {
       await world.api.delete(LEASES, LEASE_NAMESPACE, leaseNameOf(left));
       b.acquire(kept);
       await until('b has it', () => includes(b.imageOf(kept).volume, a.imageOf(kept).volume as Content));
+    });
+
+    /** The container ends, and its kubelet cannot start it again. */
+    function loseOnly(volume: string): void {
+      a.killAgent();
+      a.runsSinceMs = undefined;
+      Object.assign(a.imageOf(volume), { volume: undefined, snapshots: new Map(), lineage: [] });
+      a.imageOf(kept).volume = written(a.imageOf(kept).volume, 'not copied yet');
+      a.startAgent();
+    }
+
+    for (const how of ['give-up', 'the command']) {
+      it(`fails over as a whole by ${how} if its holder has lost only ${left}, without a reboot`, async () => {
+        await found();
+        loseOnly(left);
+        await world.clock.run(60_000);
+        assert.deepEqual([members(), world.writer], ['data,wal', undefined]);
+        assert.ok(world.tally.has('VolumeDataMissing'));
+        if (how === 'give-up') await annotate(left, { [GIVE_UP]: 'a' });
+        else assert.ok(world.failOver());
+        await until('the pod runs', () => world.writer !== undefined);
+      });
+    }
+
+    it(`gives no copy of ${left} to the pod that returns after ${kept} went on without it`, async () => {
+      await found();
+      const c = world.machines[2] as VolumeMachine;
+      b.switchOff(true);
+      for (const name of [kept, left])
+        await world.api.patch(PERSISTENTVOLUMES, '', name, 'merge', { metadata: { annotations: { [COPIES]: 'a' } } });
+      c.isCrowded = true;
+      loseOnly(left);
+      await until('it is split', () => members() === 'wal');
+      await world.api.patch(PERSISTENTVOLUMES, '', left, 'merge', { metadata: { annotations: { [COPIES]: 'a,b' } } });
+      bootWith(b, b.image);
+      await annotate(left, { [GIVE_UP]: 'a' });
+      b.acquire(left);
+      await world.clock.run(60_000);
+      assert.deepEqual([world.leaseOf(left)?.spec?.holderIdentity, world.writer], ['a', undefined]);
+      const all = { volumes: world.api.all(PERSISTENTVOLUMES), leases: world.api.all(LEASES) };
+      const [pending] = pendingFailovers({ ...all, nodes: world.api.all(NODES) });
+      assert.match(pending ? failoverText(pending).join() : '', /another instant.*would be corrupt/);
+      a.switchOff(true);
+      await world.api.delete(NODES, '', 'a');
+      await world.clock.run(60_000);
+      assert.equal(world.leaseOf(left)?.spec?.holderIdentity, 'a');
     });
 
     it(`is given up as a whole by an annotation on ${left}, although only that lists the copy`, async () => {

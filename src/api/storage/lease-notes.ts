@@ -38,6 +38,11 @@ export const UNFENCED = 'volumes.skein.dev/unfenced';
  * them, and `true` if its pool has failed.
  */
 export const INCOMPLETE = 'volumes.skein.dev/incomplete';
+/**
+ * The volumes that went on without this one, whose data their holder had lost. Its copies are from another instant
+ * than they are, so none takes over until a user has accepted that, which removes the note.
+ */
+export const TORN_FROM = 'volumes.skein.dev/torn-from';
 
 /** An empty value removes a note. */
 export type LeaseNotes = Partial<
@@ -48,7 +53,8 @@ export type LeaseNotes = Partial<
     | typeof UNCHANGED
     | typeof LEFT_BEHIND
     | typeof GIVE_UP
-    | typeof STOPPED_AT,
+    | typeof STOPPED_AT
+    | typeof TORN_FROM,
     string
   >
 >;
@@ -61,6 +67,7 @@ const listOf = (lease: Noted, note: string): string[] =>
   lease?.metadata.annotations?.[note]?.split(',', MAX_GROUP).filter((one) => one !== '') ?? [];
 
 export const groupOf = (lease: Noted): string[] => listOf(lease, GROUP);
+export const isTorn = (lease: Noted): boolean => listOf(lease, TORN_FROM).length > 0;
 export const followersOf = (lease: Noted): string[] => listOf(lease, FOLLOWERS);
 
 /** Resolving a group asks each of its Leases many times. */

@@ -9,7 +9,16 @@ import type { Node, PersistentVolume } from '../types/core-v1.js';
 import { groupBy } from '../../base/group-by.js';
 import { commonCopies, nodesOfVolume } from './claims.js';
 import { copyStateOf, ownerLeaseOf, type CopyState } from './current-copies.js';
-import { GIVE_UP, INCOMPLETE, LOSS_ACCEPTED, mayLackWrites, UNFENCED, writesSince } from './lease-notes.js';
+import {
+  GIVE_UP,
+  INCOMPLETE,
+  isTorn,
+  LOSS_ACCEPTED,
+  mayLackWrites,
+  TORN_FROM,
+  UNFENCED,
+  writesSince,
+} from './lease-notes.js';
 
 export interface FailoverSources {
   readonly volumes: readonly Stored<PersistentVolume>[];
@@ -25,7 +34,7 @@ export interface PendingFailover {
   readonly writer: string;
   /** A sentence on what is wrong with the writer, without its full stop. */
   readonly cause: string;
-  /** The best ready nodes that have all the volumes. Never empty. */
+  /** The best ready nodes that have all the volumes, or any of them if the writer was removed. Never empty. */
   readonly copies: readonly string[];
   /** The writes that the oldest of those copies lacks. */
   readonly missing: string;
@@ -45,9 +54,8 @@ function causeOf({ record, state }: Member, node: Node | undefined): string | un
   if (incomplete !== undefined) return `The volume pool of node ${writer} has failed`;
   if (!isReady(node)) return `Node ${writer} ${node ? 'is not ready' : 'is not in the cluster any more'}`;
   // A writer that has just been sent the volume has made no copy yet, and its report is from before.
-  return reports.get(writer)?.fault === 'Missing' && copiedAtMs.size > 0
-    ? `Node ${writer} has lost its data`
-    : undefined;
+  const isMissing = reports.get(writer)?.fault === 'Missing' && copiedAtMs.size > 0;
+  return isMissing || isTorn(record) ? `Node ${writer} has lost its data` : undefined;
 }
 
 export function pendingFailovers({ volumes, leases, nodes }: FailoverSources): PendingFailover[] {
@@ -65,7 +73,10 @@ export function pendingFailovers({ volumes, leases, nodes }: FailoverSources): P
     if (cause === undefined || writer === undefined) return [];
     const together = group.map(({ volume }) => volume);
     const mayTake = (node: string) => node !== writer && isUp(node);
-    const copies = commonCopies(together, mayTake).filter(mayTake).sort();
+    const common = commonCopies(together, mayTake).filter(mayTake).sort();
+    // The members that the taker lacks are then torn from the others, and need a failover of their own.
+    const isScattered = common.length === 0 && !nodeNamed.has(writer);
+    const copies = isScattered ? otherHomesOf(together, writer).filter(isUp).sort() : common;
     if (copies.length === 0) return [];
     const oldestMs = Math.min(...copies.map((node) => copiedAtMs?.get(node) ?? NaN));
     return {
@@ -76,7 +87,8 @@ export function pendingFailovers({ volumes, leases, nodes }: FailoverSources): P
       copies,
       missing: writesSince(writer, Number.isNaN(oldestMs) ? undefined : oldestMs, isIdle),
       isUnfenced: record.metadata.annotations?.[UNFENCED] !== undefined && nodeNamed.has(writer),
-      isWiped: isUp(writer) && group.some(({ state }) => state.reports.get(writer)?.fault === 'Missing'),
+      isWiped:
+        isUp(writer) && (isTorn(record) || group.some(({ state }) => state.reports.get(writer)?.fault === 'Missing')),
     };
   });
 }
@@ -87,27 +99,36 @@ export const isWhole = ({ record, volumes, copies }: PendingFailover): boolean =
   volumes.every((one) => copies.every((node) => copyStateOf(one, record, () => true)?.current.includes(node)));
 
 /** A merge patch for the record. It has no effect once the writer has renewed that. */
-export const acceptancePatch = (record: Lease, copies: readonly string[], givenUpOn?: string) => ({
+export const acceptancePatch = (record: Lease, copies: readonly string[], more: object = {}) => ({
   metadata: {
     uid: record.metadata.uid,
-    annotations: {
-      [LOSS_ACCEPTED]: `${record.spec?.renewTime} ${copies.join()}`,
-      ...(givenUpOn !== undefined && { [GIVE_UP]: givenUpOn }),
-    },
+    annotations: { [LOSS_ACCEPTED]: `${record.spec?.renewTime} ${copies.join()}`, ...more },
   },
 });
 
 export const failoverPatch = ({ record, copies, writer, isWiped }: PendingFailover) =>
-  acceptancePatch(record, copies, isWiped ? writer : undefined);
+  acceptancePatch(record, copies, {
+    ...(isWiped && { [GIVE_UP]: writer }),
+    ...(isTorn(record) && { [TORN_FROM]: null }),
+  });
 
 export const claimOf = ({ spec }: PersistentVolume): string => `${spec?.claimRef?.namespace}/${spec?.claimRef?.name}`;
 
 export const failoverCommand = (volume: PersistentVolume): string => `skein volume failover ${claimOf(volume)}`;
 
+/** What a failover does beyond losing writes. */
+export const mismatchOf = (record: Lease): string[] =>
+  isTorn(record)
+    ? [
+        'It is from another instant than the other claims of its pod. A database on both would be corrupt: restore them all from a backup instead.',
+      ]
+    : [];
+
 /** What a user must know before accepting. */
-export const failoverText = ({ cause, volumes, copies, missing, writer }: PendingFailover): string[] => [
+export const failoverText = ({ record, cause, volumes, copies, missing, writer }: PendingFailover): string[] => [
   `${cause}. These claims would continue from the copy on ${copies.join(' or ')}: ${volumes.map(claimOf).join(', ')}.`,
   `That copy lacks ${missing}, including acknowledged writes and any rewind or restore.`,
+  ...mismatchOf(record),
   `If node ${writer} comes back with that data, it goes to its volume trash and cannot be merged.`,
 ];
 

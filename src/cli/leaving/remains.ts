@@ -3,7 +3,7 @@ import { keyOf } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
 import { nodesOfVolume, writeLeaseName } from '../../api/storage/claims.js';
 import { copyStateOf, ownerLeaseOf } from '../../api/storage/current-copies.js';
-import { acceptedCopiesOf, mayLackWrites } from '../../api/storage/lease-notes.js';
+import { acceptedCopiesOf, isTorn, mayLackWrites } from '../../api/storage/lease-notes.js';
 import { claimSourceOf, maxLossSecondsOf } from '../../api/storage/max-loss.js';
 import { failoverCommand } from '../../api/storage/pending-failovers.js';
 import { takesVolumeCopies } from '../../api/workers/nodes.js';
@@ -62,7 +62,8 @@ export function remainsOf(cluster: ClusterVolumes, node: string, affected: reado
     const what = describeVolume(volume);
     const record = ownerLeaseOf(volume.metadata.name, leases);
     const needsConsent =
-      mayLackWrites(record) && acceptedCopiesOf(record).length === 0 && maxLossSecondsOf(volume, claims) === 0;
+      isTorn(record) ||
+      (mayLackWrites(record) && acceptedCopiesOf(record).length === 0 && maxLossSecondsOf(volume, claims) === 0);
     if (state.writer === node && nodesOfVolume(volume).every((home) => home === node))
       warnings.push(
         `${what} is on no machine now. Its pods wait until you restore it from a backup or delete the claim`,

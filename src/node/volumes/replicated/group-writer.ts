@@ -13,6 +13,7 @@ import {
   groupOf,
   LEFT_BEHIND,
   linksOf,
+  TORN_FROM,
   UNCHANGED,
 } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
@@ -68,6 +69,7 @@ interface Mirror {
   readonly links: readonly string[];
   readonly group: readonly string[];
   readonly lineage: Lineage;
+  readonly tornFrom?: string;
 }
 
 export class GroupWriter {
@@ -90,7 +92,7 @@ export class GroupWriter {
       ...terms,
       lineage: lineageAt(first.name),
       links: othersIn(groups.flatMap(({ volumes }) => volumes).sort(), first.name),
-      notes: { [GROUP]: othersIn(group, first.name), [FOLLOWERS]: '' },
+      notes: { [GROUP]: othersIn(group, first.name), [FOLLOWERS]: '', [TORN_FROM]: '' },
     });
     if (!record) return;
     for (const { name, lease, volumes } of rest)
@@ -100,14 +102,23 @@ export class GroupWriter {
   /**
    * The reverse of a merge. The mirrors get the newest head, and link only to their part and to the record. One write
    * to the record then makes a group of each part.
+   * @param missing the members whose data this node lacks.
    */
-  async split(group: Group, partOf: (volume: string) => readonly string[], staysUnfenced: boolean): Promise<void> {
+  async split(
+    group: Group,
+    partOf: (volume: string) => readonly string[],
+    staysUnfenced: boolean,
+    missing: ReadonlySet<string>,
+  ): Promise<void> {
     const { name, lease, volumes } = group;
     if (!lease) return;
     const after = (volume: string) => ({
       links: volumes.filter((one) => one === name || partOf(volume).includes(one)),
       group: [...partOf(volume), ...siblingsOf(group)],
       lineage: lineageOf(leaseIn(group, volume)),
+      tornFrom: partOf(volume).some((one) => missing.has(one))
+        ? volumes.filter((one) => !partOf(volume).includes(one)).join()
+        : '',
     });
     for (const one of volumes.slice(1).reverse())
       await this.rewrite(group, one, (own) => this.hold(one, own, lease, after(one)));
@@ -117,7 +128,7 @@ export class GroupWriter {
       least: beyond(termOf(lease)),
       isUnfenced: staysUnfenced,
       links: othersIn(after(name).links, name),
-      notes: { [GROUP]: othersIn(after(name).group, name) },
+      notes: { [GROUP]: othersIn(after(name).group, name), [TORN_FROM]: after(name).tornFrom },
     });
   }
 
@@ -164,7 +175,8 @@ export class GroupWriter {
     return (await this.writer.read(name))?.metadata.resourceVersion === lease?.metadata.resourceVersion;
   }
 
-  private hold(volume: string, own: Lease | undefined, record: Lease, { links, group, lineage }: Mirror) {
+  private hold(volume: string, own: Lease | undefined, record: Lease, mirror: Mirror) {
+    const { links, group, lineage, tornFrom = '' } = mirror;
     const term = termOf(record);
     const cleared = { [COPIED_AT]: '', [UNCHANGED]: '', [FOLLOWERS]: '', [GIVE_UP]: '' };
     const left = record.metadata.annotations?.[LEFT_BEHIND] ?? '';
@@ -175,7 +187,7 @@ export class GroupWriter {
       isQuiet: true,
       isUnfenced: isUnfenced(record),
       links: othersIn(links, volume),
-      notes: { ...cleared, [GROUP]: othersIn(group, volume), [LEFT_BEHIND]: left },
+      notes: { ...cleared, [GROUP]: othersIn(group, volume), [LEFT_BEHIND]: left, [TORN_FROM]: tornFrom },
     });
   }
 }

@@ -220,14 +220,16 @@ export class HeldLease {
     throw new VolumeError(`the write lease of volume ${this.group.name} was changed meanwhile`);
   }
 
-  release(final: SnapshotNumber | undefined, incomplete?: 'true'): Promise<void> {
+  /** @param isAbandoned the writers were killed, and no snapshot has their last writes. */
+  release(final: SnapshotNumber | undefined, isAbandoned = false): Promise<void> {
     const { log, onReleased, writer } = this.deps;
     const { tenure } = this;
     return this.inTurn(async () => {
       // A copy has a later term, so the Lease must be renewed with a higher one before it is released.
       if (!tenure.allows('release') || (final && final.term < this.wantedTerm)) return;
       // If a renewal has completed since the writers were killed, a pod may have got the volume.
-      if (incomplete && tenure.state !== 'abandoning' && tenure.state !== 'releasing') return;
+      if (isAbandoned && tenure.state !== 'abandoning' && tenure.state !== 'releasing') return;
+      const incomplete = isAbandoned && final ? 'true' : undefined;
       const isFirstTry = tenure.state !== 'releasing';
       tenure.apply('release');
       try {
@@ -239,7 +241,7 @@ export class HeldLease {
       }
       this.close();
       const unguarded = this.forEach(onReleased);
-      if (!incomplete) return unguarded;
+      if (!isAbandoned) return unguarded;
       // The guard makes a fenced volume read-only first, and a pool that hangs must not keep the pods here.
       unguarded.catch((error: unknown) =>
         log.warn('failed to release the guard of a volume', { volume: this.group.name, error: errorText(error) }),
@@ -247,16 +249,19 @@ export class HeldLease {
     });
   }
 
-  /** No pod gets a volume between the end of its writers and its release. */
-  async abandon(stopWriters: (volume: string) => Promise<void>): Promise<void> {
+  /**
+   * No pod gets a volume between the end of its writers and its release.
+   * @param isGivenUp any copy may take it afterwards.
+   */
+  async abandon(stopWriters: (volume: string) => Promise<void>, isGivenUp = false): Promise<void> {
     const { tenure } = this;
     if (tenure.allows('abandon')) tenure.apply('abandon');
     // After a release without an answer, a failed pool may let no renewal complete. So the release is sent again.
     else if (tenure.state !== 'releasing') return;
     try {
       await this.forEach(stopWriters);
-      const final = abandonedAt(this.lease);
-      if (final) await this.release(final, 'true');
+      const final = isGivenUp ? undefined : abandonedAt(this.lease);
+      if (final || isGivenUp) await this.release(final, true);
     } finally {
       if (tenure.state === 'abandoning') tenure.apply('kept');
     }

@@ -156,7 +156,9 @@ export class Holdings {
   split(parts: readonly (readonly string[])[], isWanted: () => boolean): Promise<void> {
     const volumes = parts.flat().sort();
     const partOf = (volume: string) => parts.find((part) => part.includes(volume)) ?? [];
-    const change: Change = async ([group], isUnfenced) => group && this.groups.split(group, partOf, isUnfenced);
+    const missing = new Set(volumes.filter((one) => this.held.get(one)?.missing.has(one)));
+    const change: Change = async ([group], isUnfenced) =>
+      group && this.groups.split(group, partOf, isUnfenced, missing);
     return this.regroup(volumes, ([group]) =>
       Promise.resolve(group?.volumes.join() === volumes.join() && isWanted() ? change : undefined),
     );

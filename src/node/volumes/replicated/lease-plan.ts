@@ -28,6 +28,7 @@ import {
   FOLLOWERS,
   GROUP,
   INCOMPLETE,
+  isTorn,
   isUnchanged,
   LINKS,
   LOSS_ACCEPTED,
@@ -248,6 +249,10 @@ function planFor(lease: Lease | undefined, local: Local, idleMs: number): Claime
   if (stateOf(lease) === 'rolled-back' && !isAtLeast(newest, newestKnownOf(lease)) && idleMs < VOLUME_TAKEOVER_MS)
     return wait('another machine may have a newer copy', VOLUME_TAKEOVER_MS - idleMs);
   const isForeign = isOfOtherTerm(lineageOf(lease), positionOf(local.lineage ?? [], newest));
+  if (isTorn(lease) && !isLoaded(lease, local))
+    return wait(
+      'the copy on this machine is from another instant than the other volumes of its pod: see `skein status`',
+    );
   const isAccepted = acceptedCopiesOf(lease).includes(local.node);
   const mayLose = local.mayLoseWrites || isAccepted || stateOf(lease) === 'given-up' || isLoaded(lease, local);
   if (local.isLastGone && mayLose) return { type: 'take', from: newest };

@@ -10,12 +10,13 @@
  * | another node | a volume that no copy will replace | the volume goes to the trash |
  *
  * With {@link GIVE_UP} on a member's Lease, nobody waits for the lost data any more, and any copy may take the group.
+ * It does not apply to a volume whose copy is from another instant than the volumes that went on without it.
  */
 import { errorText } from '../../../base/log.js';
 import type { Stored } from '../../../api/object.js';
 import { LEASES, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { annotationOf, BEHIND, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
-import { GIVE_UP } from '../../../api/storage/lease-notes.js';
+import { GIVE_UP, isTorn } from '../../../api/storage/lease-notes.js';
 import { failoverCommand } from '../../../api/storage/pending-failovers.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
@@ -41,6 +42,7 @@ import {
 } from './lease-plan.js';
 import type { LocalReplica } from './local-replica.js';
 import type { PoolHealth } from './pool-health.js';
+import type { Replicator } from './replicator.js';
 import type { WriteLeases } from './write-leases.js';
 
 export interface LostVolumesDeps extends ControllerDeps {
@@ -49,7 +51,11 @@ export interface LostVolumesDeps extends ControllerDeps {
   readonly informer: Informer<Lease>;
   readonly volumes: Informer<PersistentVolume>;
   readonly nodes: Pick<Informer<never>, 'synced'>;
-  readonly leases: Pick<WriteLeases, 'holding' | 'resume' | 'tryAcquire' | 'leaseOf' | 'recordOf' | 'groupOf'>;
+  readonly leases: Pick<
+    WriteLeases,
+    'holding' | 'resume' | 'tryAcquire' | 'leaseOf' | 'recordOf' | 'groupOf' | 'giveUp'
+  >;
+  readonly replicator: Pick<Replicator, 'hasWholeCopy'>;
   readonly replica: Pick<LocalReplica, 'retire'>;
   readonly health: Pick<PoolHealth, 'failure'>;
   readonly local: (volume: string) => Promise<OnDisk>;
@@ -115,15 +121,21 @@ async function reconcile(deps: LostVolumesDeps, node: string, name: string): Pro
   if (isBeingReclaimed(volume)) return;
   const members = leases.groupOf(name).volumes;
   const asked = members.filter((one) => isGivenUp(deps.informer.get(LEASE_NAMESPACE, leaseNameOf(one)), node));
-  const loss = isNamed && state !== 'given-up' && { node, volume, record, members, isAccepted: asked.length > 0 };
+  const isAccepted = asked.length > 0 && !isTorn(record);
+  const loss = isNamed && state !== 'given-up' && { node, volume, record, members, isAccepted };
   if (deps.health.failure === 'cannot be read') {
     if (loss) await handleMissing(deps, loss);
     return { requeueAfterMs: RETRY_MS };
   }
   const local = await deps.local(name);
   if (loss && isMissing(local)) {
-    // The other members may have writers. This one is about to leave their group.
-    return members.length > 1 && leases.holding().has(name) ? { requeueAfterMs: SOON_MS } : handleMissing(deps, loss);
+    if (members.length === 1 || !leases.holding().has(name)) return handleMissing(deps, loss);
+    // Without a whole copy, this one is about to leave its group.
+    if (!deps.replicator.hasWholeCopy(name)) return { requeueAfterMs: SOON_MS };
+    if (!isAccepted) return handleMissing(deps, loss);
+    await markBehind(deps, node, volume);
+    // The other members may have writers.
+    return leases.giveUp(name).then(() => ({ requeueAfterMs: SOON_MS }));
   }
   if (loss && isRolledBack(lease, local)) return handleRolledBack(deps, loss);
   if (asked.includes(name) && !(loss && (await lacksAny(deps, members)))) {
@@ -153,7 +165,7 @@ async function handleMissing(deps: LostVolumesDeps, loss: Loss) {
   if (isAccepted && others.length > 0) {
     await markBehind(deps, node, volume);
     await giveUp(deps, loss);
-  } else warnClaim(deps.events, volume, 'VolumeDataMissing', adviceFor(volume.metadata.name, node, others));
+  } else warnClaim(deps.events, volume, 'VolumeDataMissing', adviceFor(loss, others));
   return { requeueAfterMs: LOOK_MS };
 }
 
@@ -198,8 +210,11 @@ async function giveUp({ client, log }: LostVolumesDeps, { record, members }: Los
 const giveUpCommand = (volume: string, node: string) =>
   `kubectl -n ${LEASE_NAMESPACE} annotate lease ${leaseNameOf(volume)} ${GIVE_UP}=${node}`;
 
-function adviceFor(volume: string, node: string, others: readonly string[]): string {
-  const text = `Node ${node} had volume ${volume} last, but its data is not there. Bring its disk back and restart its agent, or load a backup (skein volume load).`;
+function adviceFor({ node, volume, record }: Loss, others: readonly string[]): string {
+  const { name } = volume.metadata;
+  const text = `Node ${node} had volume ${name} last, but its data is not there. Bring its disk back and restart its agent, or load a backup (skein volume load).`;
   if (others.length === 0) return `${text} No other machine has a copy.`;
-  return `${text} A backup replaces the copies too, however new they are. To go on from the copy on ${others.join(' or ')} and lose what is newer, run "${giveUpCommand(volume, node)}", then delete pods that wait on ${node}.`;
+  if (isTorn(record))
+    return `${text} The copy on ${others.join(' or ')} is from another instant than the other volumes of its pod, so restore them all. If they need not match, run "${failoverCommand(volume)}".`;
+  return `${text} A backup replaces the copies too, however new they are. To go on from the copy on ${others.join(' or ')} and lose what is newer, run "${giveUpCommand(name, node)}", then delete pods that wait on ${node}.`;
 }

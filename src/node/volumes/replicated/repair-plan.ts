@@ -10,6 +10,7 @@
  * | a copy is missing | the writer sends all of the volume |
  * | the last writer of an unused volume cannot send | a copy adopts the volume, and sends it |
  * | the Node of the last writer was deleted | the same, also if the writer never released the volume |
+ * | the last writer has lost the data, and a user has given that up | the same |
  * | a pod waits at a copy that does not catch up, or that has moved away | it is evicted |
  */
 import type { Stored } from '../../../api/object.js';
@@ -20,7 +21,7 @@ import { acceptedCopiesOf } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import { takesVolumeCopies } from '../../../api/workers/nodes.js';
-import { abandonedAt, handedOverAt, isOpen } from './lease-plan.js';
+import { abandonedAt, handedOverAt, isOpen, stateOf } from './lease-plan.js';
 import { compareNumbers, type SnapshotNumber } from './snapshot-number.js';
 
 export interface Situation {
@@ -91,6 +92,8 @@ function planForCopy(situation: Situation): Repair | undefined {
     return mustReturn || canPodsMove() ? { type: 'evict', afterMs: STRANDED_MS } : undefined;
   }
   if (situation.isWriterGone && newest && state.current[0] === node) return { type: 'adopt', afterMs: SETTLE_MS };
+  if (stateOf(lease) === 'given-up' && writers === 'Missing' && newest && state.current[0] === node)
+    return { type: 'adopt', afterMs: SETTLE_MS };
   const final = handedOverAt(lease);
   if (!final || !newest || compareNumbers(final, newest) !== 0 || state.current[0] !== node) return undefined;
   if (writers === 'Damaged') return { type: 'adopt', afterMs: 0 };

@@ -181,7 +181,7 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
     },
     node,
   );
-  const lost = lostVolumes({ ...deps, informer, leases, replica, local, health }, node);
+  const lost = lostVolumes({ ...deps, informer, leases, replica, replicator, local, health }, node);
   const redundancy = new Redundancy(
     { ...deps, informer, leases, replica, health, users, conditions, replicator, isGone, stopWriters },
     node,

@@ -9,12 +9,14 @@ import { errorText } from '../../../base/log.js';
 import type { Labels, Metrics } from '../../../base/metrics.js';
 import type { Stored } from '../../../api/object.js';
 import { isSharedOverNfs, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { reportsOf } from '../../../api/storage/holder-reports.js';
 import {
   COPIED_AT,
   copiedAtOf,
   copiedAtText,
   GROUP,
   isUnchanged,
+  TORN_FROM,
   UNCHANGED,
 } from '../../../api/storage/lease-notes.js';
 import { maxLagSecondsOf } from '../../../api/storage/max-loss.js';
@@ -137,6 +139,20 @@ export class Replicator implements Service {
     state.quiet = undefined;
     leases.setMinSnapshot(name, beyond(state.term));
     await leases.commitLeast(name);
+  }
+
+  /**
+   * Whether the volume is in a group of which another node has every member. If this node lacks one, the group stays
+   * together and makes no rounds, because that copy is the last instant that they all have.
+   */
+  hasWholeCopy(name: string): boolean {
+    const { leases, nodes, volumes } = this.deps;
+    const members = leases.groupOf(name).volumes.flatMap((one) => volumes.get('', one) ?? []);
+    const kept = members.filter((one) => !isBeingReclaimed(one));
+    const isAt = (node: string) => (one: PersistentVolume) =>
+      nodesOfVolume(one).includes(node) && reportsOf(one).get(node)?.fault !== 'Missing';
+    const others = kept.flatMap(nodesOfVolume).filter((node) => node !== this.node && nodes.get('', node));
+    return kept.length > 1 && others.some((node) => kept.every(isAt(node)));
   }
 
   /** The newest snapshot of a volume that another machine has. */
@@ -311,7 +327,7 @@ export class Replicator implements Service {
     }
     if (members.some(({ group }) => group.join() !== names.join())) {
       if (!names.every((one) => leases.isRenewed(one))) return undefined;
-      // A volume that is deleted or has lost its data leaves its group at once.
+      // A volume that is deleted, or lost beyond a common failover, leaves its group at once.
       const larger = members.find(({ group }) => group.some((one) => !names.includes(one)))?.group;
       if (!larger) return leases.merge(names);
       return leases.split([...groupBy(larger, (one) => String(names.includes(one))).values()], grants);
@@ -319,6 +335,7 @@ export class Replicator implements Service {
     const [first = '', ...others] = names;
     // Former siblings must not hold up a failover.
     if (!takenSibling(leases.groupOf(first))) leases.note(first, { [GROUP]: others.join() });
+    if (!names.some((one) => leases.lacks(one))) leases.note(first, { [TORN_FROM]: '' });
     const leaving = members.filter(({ volume }) => !uses.some((use) => use.includes(volume)));
     const reclaimed = leaving.find(({ object }) => isBeingReclaimed(object));
     if (reclaimed) return leases.release(reclaimed.volume, undefined, grants);
@@ -342,7 +359,7 @@ export class Replicator implements Service {
   private groupable(sets: Uses): Uses {
     return sets
       .filter((names) => names.length > 1)
-      .map((names) => names.filter((name) => !this.deps.leases.lacks(name)))
+      .map((names) => names.filter((name) => !this.deps.leases.lacks(name) || this.hasWholeCopy(name)))
       .map((names) => names.flatMap((name) => this.deps.volumes.get('', name) ?? []))
       .map((volumes) => volumes.filter((one) => !isSharedOverNfs(one) && !isBeingReclaimed(one)))
       .filter((volumes) => volumes.length > 1 && this.homes.canShare(volumes))

@@ -392,6 +392,11 @@ export class WriteLeases implements Service {
     return (await this.writer.release(name, releasedLease(lease, final, 'true'))) !== undefined;
   }
 
+  /** Stops the writers of a group that this agent holds, and lets any copy take over. */
+  async giveUp(volume: string): Promise<void> {
+    await this.held.get(volume)?.abandon(this.deps.stopWriters, true);
+  }
+
   private inBackground(volume: string, failure: string, work: Promise<unknown>): void {
     work.catch((error: unknown) => {
       this.deps.log.warn(failure, { volume, error: errorText(error) });
