@@ -253,6 +253,7 @@ export class Redundancy implements Service {
       case 'adopt':
         return leases.tryAcquire(name, lease);
       case 'evict':
+        if (!health.failure && (await users.wouldReturn(volume))) return void this.due.delete(name);
         if (users.of(volume).some(({ metadata }) => !metadata.deletionTimestamp)) {
           const fault = state.reports.get(this.node)?.fault ?? 'Behind';
           const text = `The pods leave node ${this.node} for a better copy of the volume. Its state on ${this.node} is ${fault}.`;

@@ -1,12 +1,12 @@
 /** The pods of this node that use a volume: where else they could run, and sending them there. */
-import { isConflict, isNotFound } from '../../../api/errors.js';
-import { controllerOf, type Stored } from '../../../api/object.js';
+import { isConflict, isForbidden, isNotFound } from '../../../api/errors.js';
+import { controllerOf, type KubeObject, type Stored } from '../../../api/object.js';
 import { canMove, followsTo } from '../../../api/placement/move.js';
 import { mayRunOn } from '../../../api/placement/node-rules.js';
 import { commonNeedsOf, lackingOn } from '../../../api/placement/node-size.js';
-import { PODS } from '../../../api/resource.js';
+import { JOBS, PODS, REPLICASETS, STATEFULSETS, type ResourceRef } from '../../../api/resource.js';
 import { annotationOf, claimNamesOf, COPIES, isSharedOverNfs } from '../../../api/storage/claims.js';
-import type { Node, PersistentVolume, Pod } from '../../../api/types/core-v1.js';
+import type { Node, PersistentVolume, Pod, PodTemplateSpec } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { Lister } from '../../../client/informer.js';
 
@@ -30,6 +30,9 @@ const uses = (pod: Pod, { spec, status }: PersistentVolume) =>
   status?.phase !== 'Released' &&
   spec?.claimRef?.namespace === pod.metadata.namespace &&
   claimsOf(pod).includes(spec?.claimRef?.name ?? '');
+
+type Owner = KubeObject & { readonly spec?: { readonly template?: PodTemplateSpec } };
+const OWNERS: readonly ResourceRef<Owner>[] = [STATEFULSETS, REPLICASETS, JOBS];
 
 /** A cordon and the taints of a node's conditions pass, so no copy moves because of them. */
 function atItsBest(node: Node): Node {
@@ -92,6 +95,20 @@ export class VolumePods {
     const pods = this.of(volume);
     const volumesOf = (pod: Pod) => volumes.list().filter((one) => uses(pod, one));
     return pods.length > 0 && pods.every((pod) => canMove(pod, { nodes: nodes.list(), volumes: volumesOf(pod) }).ok);
+  }
+
+  /** Whether a controller would put one back here, because its template has a `nodeName`. A worker cannot tell. */
+  async wouldReturn(volume: PersistentVolume): Promise<boolean> {
+    for (const pod of this.of(volume)) {
+      const { kind, name = '' } = controllerOf(pod) ?? {};
+      const resource = OWNERS.find((one) => one.kind === kind);
+      if (!resource) continue;
+      const owner = await this.deps.client.get(resource, pod.metadata.namespace, name).catch((error: unknown) => {
+        if (!isNotFound(error) && !isForbidden(error)) throw error;
+      });
+      if (owner?.spec?.template?.spec?.nodeName === pod.spec?.nodeName) return true;
+    }
+    return false;
   }
 
   /**

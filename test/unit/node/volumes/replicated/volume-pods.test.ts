@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Stored } from '../../../../../src/api/object.js';
+import { STATEFULSETS } from '../../../../../src/api/resource.js';
 import { COPIES, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
 import type { Node, PersistentVolume, Pod } from '../../../../../src/api/types/core-v1.js';
 import { seededRandom } from '../../../../../src/base/random.js';
@@ -44,9 +45,10 @@ const SMALL: Node = {
   },
 };
 
-function usersOf(pods: Stored<Pod>[], volumes = [DATA]): VolumePods {
+const newClient = () => new MemoryClient({ clock: new ManualClock(), random: seededRandom(1) });
+
+function usersOf(pods: Stored<Pod>[], volumes = [DATA], client = newClient()): VolumePods {
   const lister = <T>(all: T[]) => ({ get: () => all[0], list: () => all, byIndex: () => [] });
-  const client = new MemoryClient({ clock: new ManualClock(), random: seededRandom(1) });
   return new VolumePods({ client, nodes: lister([SMALL]), volumes: lister(volumes), pods: lister(pods) });
 }
 
@@ -77,6 +79,16 @@ describe('the pods of a replicated volume', () => {
       usersOf(owners.map((owner) => podOf({ memory: '600Mi' }, owner))).suit(DATA, SMALL);
     assert.equal(suits('ReplicaSet/web/1', 'ReplicaSet/worker/1'), false);
     assert.equal(suits('ReplicaSet/web/1', 'ReplicaSet/web/2', 'Job/dump'), true);
+  });
+
+  it('would return after an eviction only if their template names the node', async () => {
+    const client = newClient();
+    for (const [name, spec] of Object.entries({ pinned: { nodeName: 'a' }, moved: { nodeName: 'b' }, free: {} })) {
+      const template = { metadata: {}, spec: { containers: [], ...spec } };
+      client.seed(STATEFULSETS, { metadata: { namespace: 'ns', name }, spec: { selector: {}, template } });
+    }
+    const returns = (name: string) => usersOf([podOf({}, `StatefulSet/${name}`)], [DATA], client).wouldReturn(DATA);
+    assert.deepEqual(await Promise.all(['pinned', 'moved', 'free', 'gone'].map(returns)), [true, false, false, false]);
   });
 
   it('cannot follow if they have a claim that stays behind', () => {
