@@ -1,12 +1,15 @@
 /** `skein volume failover`: lets a copy take over although it lacks writes, after naming them. */
 import type { Command } from 'commander';
+import { isForbidden } from '../api/errors.js';
 import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../api/resource.js';
-import { boundVolumeOf } from '../api/storage/claims.js';
+import { boundVolumeOf, COPIED } from '../api/storage/claims.js';
 import { copyStateOf, lastHolderOf, ownerLeaseOf } from '../api/storage/current-copies.js';
+import { FAIL_OVER, lostWriterOf } from '../api/storage/failovers.js';
 import { claimOf, failoverPatch, failoverText, pendingFailovers } from '../api/storage/pending-failovers.js';
 import type { PendingFailover } from '../api/storage/pending-failovers.js';
 import { isReady } from '../api/readiness.js';
 import type { Client } from '../client/client.js';
+import { unless } from '../compose/deploy/project-client.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from './connection.js';
 import type { CliContext } from './context.js';
 import { CliError, UsageError } from './failure.js';
@@ -40,7 +43,8 @@ export function configureFailover(command: Command, context: CliContext): void {
 type Claim = { readonly namespace: string; readonly name: string };
 
 export async function failOver(client: Client, claim: Claim, flags: Flags, context: CliContext): Promise<void> {
-  const pending = await pendingFor(client, claim);
+  const pending = await pendingFor(client, claim).catch(unless(isForbidden));
+  if (!pending) return failOverByClaim(client, claim, flags, context);
   const { record, writer, volumes } = pending;
   if (pending.isUnfenced)
     throw new CliError(
@@ -61,6 +65,30 @@ export async function failOver(client: Client, claim: Claim, flags: Flags, conte
   if (left !== undefined)
     throw new CliError(`no copy has taken over yet. One still may, until node ${writer} is back. See \`skein status\``);
   context.stdout.write(`${printable(volumes.map(claimOf).join(', '))} failed over to node ${printable(taker)}\n`);
+}
+
+/** For a project's user, who sees only the claim. The node with the copy does the rest. */
+async function failOverByClaim(client: Client, { namespace, name }: Claim, flags: Flags, context: CliContext) {
+  const read = () => client.get(PERSISTENTVOLUMECLAIMS, namespace, name);
+  const { message = '', lastProbeTime } = lostWriterOf(await read()) ?? {};
+  if (!lastProbeTime)
+    throw new CliError(
+      `claim ${namespace}/${name} does not wait for a failover that you may ask for, so nothing was changed. A cluster administrator's \`skein status\` says more`,
+    );
+  context.stderr.write(`${printable(`${namespace}/${name}: ${message.split('. ')[0]}`)}.\n`);
+  context.stderr.write(
+    'That includes acknowledged writes and any rewind. The other claims of its pod fail over too.\n',
+  );
+  await confirm('Fail over and lose those writes?', flags, context);
+  const metadata = { annotations: { [FAIL_OVER]: lastProbeTime } };
+  let claim = await client.patch(PERSISTENTVOLUMECLAIMS, namespace, name, 'merge', { metadata });
+  const left = await waitFor(context, TAKEOVER_MS, async () => {
+    claim = await read();
+    return lostWriterOf(claim) ? ['the writer to be fenced and the copy to take over'] : [];
+  });
+  if (left !== undefined) throw new CliError('no copy has taken over yet. One still may, until the writer is back');
+  const now = claim.status?.conditions?.find(({ type }) => type === COPIED)?.message;
+  context.stdout.write(`${printable(`${namespace}/${name} is now ${now}`)}\n`);
 }
 
 async function pendingFor(client: Client, { namespace, name }: Claim): Promise<PendingFailover> {

@@ -1,5 +1,8 @@
 /** A database on a volume with copies, on real hosts: it moves with everything when its machine is drained, and never runs on two when that is cut off. */
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { FAIL_OVER } from '../../src/api/storage/failovers.js';
+import { acceptedCopiesOf } from '../../src/api/storage/lease-notes.js';
 import { Database } from '../chaos/database.js';
 import { rowsFile } from '../chaos/rows-file.js';
 import { summaryOf, webhookServer } from '../support/alert-servers.js';
@@ -236,12 +239,13 @@ describe('a database on a volume with copies', function () {
     assert.deepEqual(database.broken, []);
   });
 
+  const skeinOn = (host: number, ...args: string[]) =>
+    cluster.lab.exec(host, commandLine(MAIN, ...args, '--data-dir', cluster.lab.dataDir(host)), {
+      timeoutMs: 150_000,
+    });
+
   it('loses no row to a cut by default, and fails over only at the command', async () => {
     await cluster.kubectlMust(1, ['annotate', 'pvc/data-database-0', 'volumes.skein.dev/max-loss-seconds-']);
-    const skeinOn = (host: number, ...args: string[]) =>
-      cluster.lab.exec(host, commandLine(MAIN, ...args, '--data-dir', cluster.lab.dataDir(host)), {
-        timeoutMs: 150_000,
-      });
     const failOver = (host: number, ...flags: string[]) =>
       skeinOn(host, 'volume', 'failover', 'data-database-0', ...flags);
     const cutUntil = async (what: string, has: (other: number) => Promise<boolean>) => {
@@ -282,4 +286,38 @@ describe('a database on a volume with copies', function () {
     await cluster.lab.heal(second.host);
     assert.deepEqual(database.broken, []);
   }).timeout(360_000);
+
+  it("fails over at the command of a project's user, whose consent does not outlast that loss", async () => {
+    for (const host of [1, 2, 3]) await cluster.ready(host);
+    const { host, other } = await place();
+    const grant = join(cluster.lab.dataDir(other), 'grant.yaml');
+    const granted = await skeinOn(other, 'access', 'grant', 'dev', '-p', 'default', '-o', grant);
+    assert.equal(granted.code, 0, granted.stderr);
+    const failOver = (...flags: string[]) =>
+      cluster.lab.exec(
+        other,
+        commandLine(MAIN, 'volume', 'failover', 'default/data-database-0', '--kubeconfig', grant, ...flags),
+        {
+          timeoutMs: 150_000,
+        },
+      );
+    assert.match((await failOver('--yes')).stderr, /does not wait for a failover.*nothing was changed/);
+    await cluster.kubectlMust(other, ['annotate', 'pvc/data-database-0', `${FAIL_OVER}=2027-01-01T00:00:00Z`]);
+    const [behindMs, sinceMs] = [await database.behindMs(), performance.now()];
+    await cluster.lab.cut(host);
+    await eventually('the writes are named', 90_000, async () =>
+      new RegExp(`lacks what node h${host} wrote after 20[^]*Confirm with --yes`).test((await failOver()).stderr),
+    );
+    const { items } = await (
+      await cluster.api(other)
+    ).get('/apis/coordination.k8s.io/v1/namespaces/kube-system/leases');
+    assert.deepEqual(items.flatMap(acceptedCopiesOf), []);
+    const { code, stdout, stderr } = await failOver('--yes');
+    assert.equal(code, 0, stderr);
+    assert.match(stdout, new RegExp(`default/data-database-0 is now written on node h[^${host}]`));
+    await database.settled(60_000);
+    await database.judge(sinceMs, true, behindMs);
+    await cluster.lab.heal(host);
+    assert.deepEqual(database.broken, []);
+  });
 });

@@ -5,13 +5,22 @@ import { FAILED_OVER } from './claims.js';
 /** The reason of the condition `Copied` while a volume's writer is lost and no copy has taken over. */
 export const WRITER_NOT_READY = 'WriterNotReady';
 
+/**
+ * On a claim, for a user who may not write Leases: a copy may take over from its lost writer. The value is the
+ * `lastProbeTime` of the condition that named the missing writes, so it never applies to a later loss.
+ */
+export const FAIL_OVER = 'volumes.skein.dev/fail-over';
+
+export const lostWriterOf = ({ status }: PersistentVolumeClaim) =>
+  status?.conditions?.find(({ reason }) => reason === WRITER_NOT_READY);
+
 const RECENT_MS = 7 * 86_400_000;
 
 /** A sentence for each claim whose writer is lost. */
 export const lostWriters = (claims: readonly PersistentVolumeClaim[]): string[] =>
-  claims.flatMap(({ metadata, status }) => {
-    const condition = status?.conditions?.find(({ reason }) => reason === WRITER_NOT_READY);
-    return condition ? `volume ${metadata.name}: ${condition.message}` : [];
+  claims.flatMap((claim) => {
+    const condition = lostWriterOf(claim);
+    return condition ? `volume ${claim.metadata.name}: ${condition.message}` : [];
   });
 
 /** A sentence for each claim that failed over in the last week. */

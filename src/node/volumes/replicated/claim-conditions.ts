@@ -2,14 +2,14 @@
 import { rfc3339, type Clock } from '../../../base/clock.js';
 import type { Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
-import { PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
+import { LEASES, PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
 import { COPIED, COPY_TOO_SLOW, FAILED_OVER, nodesOfVolume, POD_CANNOT_FOLLOW } from '../../../api/storage/claims.js';
 import type { CopyState } from '../../../api/storage/current-copies.js';
-import { WRITER_NOT_READY } from '../../../api/storage/failovers.js';
+import { FAIL_OVER, WRITER_NOT_READY } from '../../../api/storage/failovers.js';
 import { reportsOf } from '../../../api/storage/holder-reports.js';
-import { LEFT_BEHIND, mayLackWrites, writesSince } from '../../../api/storage/lease-notes.js';
+import { acceptedCopiesOf, LEFT_BEHIND, mayLackWrites, writesSince } from '../../../api/storage/lease-notes.js';
 import { maxLagSecondsOf, maxLossSecondsOf } from '../../../api/storage/max-loss.js';
-import { failoverCommand } from '../../../api/storage/pending-failovers.js';
+import { acceptancePatch, failoverCommand } from '../../../api/storage/pending-failovers.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
@@ -17,7 +17,7 @@ import type { EventRecorder } from '../../../client/event-recorder.js';
 import type { Lister } from '../../../client/informer.js';
 import { settingsOf } from './copy-homes.js';
 import { durationText, paceOf, shownSeconds, type Lag } from './lag.js';
-import { isUnfenced, silentSinceOf, VOLUME_FENCE_MS } from './lease-plan.js';
+import { isUnfenced, LEASE_NAMESPACE, renewedAtOf, silentSinceOf, VOLUME_FENCE_MS } from './lease-plan.js';
 import type { VolumePods } from './volume-pods.js';
 
 export interface ClaimConditionsDeps {
@@ -34,6 +34,7 @@ interface Statement {
   readonly status: 'True' | 'False';
   readonly reason: string;
   readonly message: string;
+  readonly lastProbeTime?: string;
 }
 
 /** A writer that has renewed its Lease since then speaks for itself, whether its node is ready or not. */
@@ -88,13 +89,16 @@ export class ClaimConditions {
     return this.set(volume, COPIED, { status: 'False', reason: COPY_TOO_SLOW, message });
   }
 
-  /** For every holder. The first ready copy speaks for a writer that cannot take back what it said. */
+  /**
+   * For every holder. The first ready copy speaks for a writer that cannot take back what it said, and passes on a
+   * user's {@link FAIL_OVER}.
+   */
   async tellLosses(
     volume: PersistentVolume,
     lease: Lease,
-    { writer, isHeld, copiedAtMs, isIdle }: CopyState,
+    { writer, isHeld, copiedAtMs, isIdle, current }: CopyState,
   ): Promise<void> {
-    const { clock, nodes } = this.deps;
+    const { client, clock, nodes } = this.deps;
     const left = lease.metadata.annotations?.[LEFT_BEHIND];
     if (writer === this.node && left)
       return this.set(volume, FAILED_OVER, { status: 'True', reason: 'WritesLeftBehind', message: left });
@@ -105,7 +109,15 @@ export class ClaimConditions {
     const message = `node ${writer} is not ready, and the copy on ${this.node} lacks ${writesSince(writer, copiedAtMs.get(this.node), isIdle)}`;
     const waits = !isUnfenced(lease) && mayLackWrites(lease) && maxLossSecondsOf(volume, this.deps.claims) === 0;
     const advice = waits ? `. Its pods wait for that node, or for \`${failoverCommand(volume)}\`` : '';
-    await this.set(volume, COPIED, { status: 'False', reason: WRITER_NOT_READY, message: message + advice });
+    const statement = { status: 'False', reason: WRITER_NOT_READY, message: message + advice } as const;
+    if (isUnfenced(lease) || Number.isNaN(renewedAtOf(lease))) return this.set(volume, COPIED, statement);
+    const lastProbeTime = rfc3339(renewedAtOf(lease));
+    await this.set(volume, COPIED, { ...statement, lastProbeTime });
+    const isAsked = this.claimOf(volume)?.metadata.annotations?.[FAIL_OVER] === lastProbeTime;
+    if (!isAsked || acceptedCopiesOf(lease).length > 0) return;
+    // No copy that is older than the one that was named.
+    const copies = current.length === 0 || current.includes(this.node) ? [this.node] : current;
+    await client.patch(LEASES, LEASE_NAMESPACE, lease.metadata.name ?? '', 'merge', acceptancePatch(lease, copies));
   }
 
   private claimOf({ spec }: PersistentVolume): PersistentVolumeClaim | undefined {
@@ -114,18 +126,20 @@ export class ClaimConditions {
     return claim?.metadata.uid === uid ? claim : undefined;
   }
 
-  private async set(volume: PersistentVolume, type: string, { status, reason, message }: Statement): Promise<void> {
+  private async set(volume: PersistentVolume, type: string, statement: Statement): Promise<void> {
+    const { status, reason, message, lastProbeTime } = statement;
     const { client, clock, events } = this.deps;
     const claim = this.claimOf(volume);
     const conditions = claim?.status?.conditions ?? [];
     const before = conditions.find((one) => one.type === type);
-    if (!claim || (before?.status === status && before.message === message)) return;
+    const isProbed = lastProbeTime === undefined || before?.lastProbeTime === lastProbeTime;
+    if (!claim || (before?.status === status && before.message === message && isProbed)) return;
     const isSame = type === COPIED && before?.status === status;
     const lastTransitionTime = (isSame && before.lastTransitionTime) || rfc3339(clock.nowMs());
     const others = conditions.filter((one) => one !== before);
     await client.updateStatus(PERSISTENTVOLUMECLAIMS, {
       ...claim,
-      status: { ...claim.status, conditions: [...others, { type, status, reason, message, lastTransitionTime }] },
+      status: { ...claim.status, conditions: [...others, { type, ...statement, lastTransitionTime }] },
     });
     const becameSlow = reason === COPY_TOO_SLOW && before?.reason !== reason;
     if (status === (before?.status ?? 'True') && !becameSlow) return;
