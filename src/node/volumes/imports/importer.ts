@@ -46,9 +46,9 @@ export interface ImporterDeps {
   readonly pool: MachinePool;
   /** Whether this machine holds the Lease of a replicated volume. */
   readonly holds: (volume: string) => boolean;
-  /** Starts a copy of a replicated volume. The result tells whether it has arrived. */
   /** See `Replicator.outdateCopies`. */
   readonly outdateCopies: (volume: string) => Promise<void>;
+  /** Starts a copy of a replicated volume. The result tells whether it has arrived. */
   readonly copyNow: (volume: string) => () => CopyState;
 }
 
