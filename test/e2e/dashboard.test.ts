@@ -4,6 +4,7 @@ import type { Locator, Page } from 'playwright-core';
 import { receiverSecret } from '../../src/api/alerts/receiver.js';
 import { PROBLEMS_PATH, type ProblemList } from '../../src/api/problems/problem.js';
 import { assertAccessible, Browser, chromiumProgram } from './harness/browser.js';
+import type { Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
 import { must } from './harness/command.js';
 import { useProject } from './harness/compose.js';
@@ -114,7 +115,11 @@ describe('the dashboard', function () {
     });
   }
   const cluster = useCluster(program === undefined ? 0 : 3, {
-    problems: [/^Deployment default\/broken cannot be started/],
+    problems: [
+      /^Deployment default\/broken cannot be started/,
+      /^PersistentVolumeClaim blog\/site failed over/,
+      /^Node h\d has set data aside/,
+    ],
   });
   const project = useProject(cluster);
   eachGoesOn();
@@ -424,5 +429,32 @@ data: { tea: black }`);
     await eventually('the other value is back', 20_000, async () => {
       return (await (await cluster.api(3)).get(SHELF)).data.tea === 'white';
     });
+  });
+
+  it('fails a volume over, after naming the writes that its copy lacks', async () => {
+    await cluster.kubectlMust(1, ['cordon', 'h1']);
+    await project.write({ 'compose.yaml': BLOG });
+    await project.must('up');
+    const writer = async () => /^blog +site +Bound .* h(\d) +h\d \(/m.exec(await cli('volume', 'list'))?.[1];
+    const host = Number((await eventually('the volume is copied', 90_000, writer, { pollMs: 1_000 })).value);
+    const { page: own } = await browser.page();
+    await own.goto((await cli('ui', '--no-open')).trim());
+    await own.getByRole('navigation').getByRole('link', { name: 'Volumes' }).click();
+    await own.getByRole('row', { name: /^site/ }).first().getByRole('link').click();
+    await cluster.lab.cut(host);
+    try {
+      await own.getByRole('main').getByRole('button', { name: 'Fail over' }).click({ timeout: 60_000 });
+      await own.getByRole('dialog').getByText(`That copy lacks what node h${host} wrote`).waitFor();
+      await assertAccessible(own, 'a failover');
+      await own.getByRole('dialog').getByRole('button', { name: 'Fail over' }).click();
+      await eventually('the copy has taken over', 60_000, async () => {
+        const { status } = await (await cluster.api(1)).get('/api/v1/namespaces/blog/persistentvolumeclaims/site');
+        return status.conditions.some(({ type }: Json) => type === 'skein.dev/FailedOver');
+      });
+    } finally {
+      await cluster.lab.heal(host);
+    }
+    await cluster.kubectlMust(1, ['uncordon', 'h1']);
+    await project.must('down', '--volumes');
   });
 });

@@ -251,7 +251,8 @@ describe('machines that shut down', function () {
     );
   });
 
-  it('a machine that loses its power loses its last writes', async () => {
+  it('a machine that loses its power loses its last writes, if that was chosen', async () => {
+    await kubectl('annotate', 'pvc/data-writer-0', 'volumes.skein.dev/max-loss-seconds=60');
     await copyFollows();
     const host = await writerHost();
     await lab.run('kill', host);
