@@ -70,7 +70,7 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'DELETE peers/*': ['removes a peer; `?force=true`'],
   'POST role': ['prepares that peer to come back as a worker'],
   'GET upgrade': ["that peer's build, and the state of its upgrade"],
-  'GET release/*': ['an archive of the program that the named node runs, for `skein install --ssh`'],
+  'GET release/*': ['an archive of the program that the named full peer runs, for `skein install --ssh`'],
   'POST upgrade': ['upgrades that peer'],
   'GET reboots': ['the state of [reboots](../operate/maintenance.md)'],
   'POST reboots': ['starts a round of reboots'],

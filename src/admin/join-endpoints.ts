@@ -2,6 +2,7 @@
 import { badRequest, ApiError, type Status } from '../api/errors.js';
 import { NODES } from '../api/resource.js';
 import { kubernetesIp } from '../api/service-addresses.js';
+import { isPeerNode } from '../api/skein/node-kinds.js';
 import { workerIdOf } from '../api/workers/nodes.js';
 import { rfc3339 } from '../base/clock.js';
 import { uuid } from '../base/random.js';
@@ -35,6 +36,11 @@ export interface JoinPolicyDeps extends ComponentBase, Pick<JoinsDeps, 'mesh' | 
 
 export const isWorkerIn = (store: ObjectReader, name: string): boolean =>
   workerIdOf(store.get({ group: '', resource: 'nodes', namespace: '', name })) !== undefined;
+
+/** A witness has no Node, and only peers can register one another. */
+export const isFullPeerIn = (replica: Replica, name: string): boolean =>
+  replica.registry?.peers.some((peer) => peer.name === name) === true &&
+  isPeerNode(replica.list(NODES).find(({ metadata }) => metadata.name === name));
 
 /** Creates the endpoints, and starts accepting the joins that witnesses forward. */
 export function joinEndpoints(

@@ -24,6 +24,7 @@ const archivePath = (hash: string) => join(HOME, 'archives', `${hash}.tar.gz`);
 export interface UpgradesDeps {
   readonly calls: NodeCalls;
   readonly command?: Command;
+  readonly isFullPeer: (node: string) => boolean;
 }
 
 export interface UpgradeOrder {
@@ -71,8 +72,9 @@ export class Upgrades {
     }
   }
 
-  /** An archive of the program that a node runs. */
+  /** An archive of the program that a full peer runs. It will run as root with the cluster's keys. */
   async programOf(node: string): Promise<Readable> {
+    if (!this.deps.isFullPeer(node)) throw badRequest(`${node} is not a full peer, so its program is not trusted`);
     try {
       return (await this.deps.calls.call(node, 'releases.pack', {})).content;
     } catch (error) {

@@ -3,7 +3,7 @@ import { warningTexts } from '../api/problems/peer.js';
 import { processHarm } from '../admin/chaos.js';
 import { ClusterMetrics } from '../admin/cluster-metrics.js';
 import { clientPeers, dashboardOf } from '../admin/dashboard.js';
-import { removeMachine, joinEndpoints, isWorkerIn } from '../admin/join-endpoints.js';
+import { removeMachine, joinEndpoints, isFullPeerIn, isWorkerIn } from '../admin/join-endpoints.js';
 import { PeerForwarder } from '../admin/peer-forwarding.js';
 import { createAdminApi, type AdminDeps } from '../admin/routes.js';
 import { describeStatus } from '../admin/status.js';
@@ -67,7 +67,7 @@ function adminDeps(peer: Peer, features: PeerFeatures): Omit<AdminDeps, 'importI
     history: { registry, past: (key) => replica.past(key), deletedIn: (...args) => replica.deletedIn(...args), fresh },
     logs: { clock, nodes, open: (node, path, signal) => api.nodes.open(node, path, signal) },
     conflicts: { registry, conflicts: () => replica.conflicts, fresh },
-    upgrades: new Upgrades({ calls: servers.calls }),
+    upgrades: new Upgrades({ calls: servers.calls, isFullPeer: (name) => isFullPeerIn(replica, name) }),
     network: (test) => sites.reports.collect(test),
     forwarder: new PeerForwarder({
       clock,

@@ -1,6 +1,6 @@
 /** Builds of skein on this machine: copied whole beside each other, so that one can be gone back to. */
 import { existsSync, lstatSync } from 'node:fs';
-import { chmod, cp, mkdir, readdir, readFile, realpath, rename, rm, symlink } from 'node:fs/promises';
+import { chmod, cp, lstat, mkdir, readdir, readFile, realpath, rename, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { runOrThrow, type Command } from '../platform/host/command.js';
@@ -37,6 +37,7 @@ export async function placeBuild(root: string, fallbackNode: string): Promise<st
   const part = `${place}.part`;
   await rm(part, { recursive: true, force: true });
   await mkdir(join(part, 'bin'), { recursive: true });
+  await chmod(part, 0o700);
   for (const name of PARTS) {
     if (existsSync(join(root, name))) await cp(join(root, name), join(part, name), { recursive: true });
   }
@@ -49,8 +50,17 @@ export async function placeBuild(root: string, fallbackNode: string): Promise<st
     // Another build's Node.js is copied, because it is removed with that build.
     await (own.startsWith(`${HOME}/`) ? cp : symlink)(own, join(part, 'bin/node'));
   }
+  await protect(part);
   await rename(part, place);
   return place;
+}
+
+/** Lets everybody read a tree, and only its owner change it. In an archive from Windows, everybody may write. */
+export async function protect(root: string): Promise<void> {
+  for (const name of [...(await readdir(root, { recursive: true })), '']) {
+    const stats = await lstat(join(root, name));
+    if (!stats.isSymbolicLink()) await chmod(join(root, name), stats.mode & 0o100 ? 0o755 : 0o644);
+  }
 }
 
 /** Whether the program has a Node.js of its own, and no link to that of its machine. */

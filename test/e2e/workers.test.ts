@@ -40,6 +40,12 @@ describe('workers behind NATs', function () {
     assert.equal(await sites.pagesInClearText(), 0);
   });
 
+  it('do not supply the program for a new machine', async () => {
+    const { code, stderr } = await cluster.kubectl(1, ['get', '--raw', '/skein/v1/release/h2']);
+    assert.notEqual(code, 0);
+    assert.match(stderr, /h2 is not a full peer/);
+  });
+
   it('serve Services, DNS, logs and exec', async () => {
     const spec = { selector: { site: 'web-3' }, ports: [{ port: 80, targetPort: WEB_PORT }] };
     await call('POST', `${DEFAULT}/services`, { metadata: { name: 'web' }, spec });

@@ -1,9 +1,10 @@
-/** Chooses the release for another machine: a file that was named, a download, that of a node, or this program. */
+/** Chooses the release for another machine: a file that was named, a download, that of a peer, or this program. */
 import { createWriteStream } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { isReady } from '../../api/readiness.js';
 import { NODES } from '../../api/resource.js';
+import { isPeerNode } from '../../api/skein/node-kinds.js';
 import type { HttpClient } from '../../client/http-client.js';
 import { InvalidReleaseError, OWN_ROOT, pack, shipsNode } from '../../installation/program.js';
 import { systemCommand } from '../../platform/host/command.js';
@@ -46,10 +47,10 @@ export async function releaseFor({ arch, named, folder, client }: WantedRelease,
   return file;
 }
 
-/** The cluster's own release is the one that is sure to join it. False if no node with that CPU gives it. */
+/** The cluster's own release is the one that is sure to join it. False if no peer with that CPU gives it. */
 async function fetchFromNode(client: HttpClient, arch: string, file: string, context: CliContext): Promise<boolean> {
   const { items } = await client.list(NODES, { labelSelector: `kubernetes.io/arch=${arch}` });
-  for (const { metadata } of items.filter(isReady).slice(0, MAX_NODES_ASKED)) {
+  for (const { metadata } of items.filter(isPeerNode).filter(isReady).slice(0, MAX_NODES_ASKED)) {
     progress(context)(`fetching skein from ${metadata.name}`);
     try {
       const path = `/skein/v1/release/${encodeURIComponent(metadata.name)}`;

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { applyAction, type Action } from '../../../src/installation/actions.js';
 import { HOME } from '../../../src/installation/layout.js';
+import { protect } from '../../../src/installation/program.js';
 import { planSwitch } from '../../../src/installation/upgrade.js';
 import { nativeScript } from '../../../src/platform/host/native.js';
 
@@ -86,5 +87,21 @@ describe('the upgrade of a machine', () => {
     await machine.upgrade();
     assert.equal(machine.has('failed'), false);
     assert.equal(machine.start(), 'new');
+  });
+});
+
+describe('a build from an archive in which everybody may write', () => {
+  it('can be changed only by its owner', async () => {
+    const root = await mkdtemp(join(tmpdir(), 'skein-modes-'));
+    const shell = (script: string) => execFileSync('sh', ['-ec', script], { cwd: root, encoding: 'utf8' });
+    try {
+      shell(
+        'mkdir bundle; touch bundle/main.js run; chmod 666 bundle/main.js; chmod 777 . bundle run; ln -s /none link',
+      );
+      await protect(root);
+      assert.equal(shell('stat -c %a . bundle bundle/main.js run'), '755\n755\n644\n755\n');
+    } finally {
+      rmSync(root, { recursive: true });
+    }
   });
 });

@@ -81,7 +81,7 @@ export async function createWorker(base: ComponentBase, { config, identity, addr
   const network = createWorkerNetwork({ clock: base.clock, config, listenHost, address, session, links, onPeers });
   const registry = createWorkerImages(deps, config, () => link.client('streams').connection);
   const admin = createWorkerAdmin({
-    upgrades: new Upgrades({ calls: network.sites.servers.calls }),
+    upgrades: new Upgrades({ calls: network.sites.servers.calls, isFullPeer: () => false }),
     async promote(token) {
       if (!isPeerToken(token)) throw badRequest('this is not a join token for a peer');
       await preparePromotion(dataDir, token);
