@@ -14,7 +14,7 @@ const GROUPS: Readonly<Record<string, readonly Key[]>> = {
     'podPidsLimit',
     'storeQuotaMegabytes',
   ],
-  Ports: ['apiPort', 'p2pPort', 'wireguardPort', 'kubeletPort', 'readOnlyPort', 'proxyHealthPort', 'readOnlyDetails'],
+  Ports: ['apiPort', 'p2pPort', 'wireguardPort', 'kubeletPort', 'readOnlyPort', 'proxyHealthPort'],
   'Containers, images and volumes': [
     'runtime',
     'dockerHost',
@@ -83,6 +83,8 @@ const GROUPS: Readonly<Record<string, readonly Key[]>> = {
     'auditLogBackups',
   ],
   'Metrics and traces': [
+    'readOnlyRemote',
+    'readOnlyDetails',
     'metricsAgeSeconds',
     'metricsTimeoutSeconds',
     'metricsMegabytes',

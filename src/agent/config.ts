@@ -124,13 +124,16 @@ export const agentConfigSchema = z.strictObject({
     .default(7444)
     .describe('UDP port of WireGuard, which encrypts pod traffic between machines'),
   kubeletPort: port.default(10_250).describe('TCP port of the kubelet (HTTPS: logs, exec, metrics, images)'),
-  readOnlyPort: port.default(10_255).describe("TCP port of the kubelet's read-only HTTP server; 0 disables it"),
+  readOnlyPort: port
+    .default(10_255)
+    .describe("TCP port of the kubelet's read-only HTTP server, on loopback; 0 disables it"),
   proxyHealthPort: port
     .default(10_256)
     .describe('TCP port at which the Service proxy answers /healthz and /livez; 0 switches it off'),
+  readOnlyRemote: flag.default(false).describe('Open the read-only port to other machines and to pods'),
   readOnlyDetails: flag
     .default(false)
-    .describe('Show environment, arguments and annotations of pods on the read-only port to other machines too'),
+    .describe('Show environment, arguments and annotations of pods on the read-only port'),
   join: z
     .string()
     .optional()

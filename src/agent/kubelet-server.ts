@@ -1,4 +1,5 @@
 /** Wires the kubelet's HTTP servers and the routes that skein adds to them. */
+import { readOnlyHostOf } from '../node/kubelet/server/read-only-view.js';
 import { inNetwork, parseAddress, parseNetwork } from '../base/ip-address.js';
 import type { ImageManager } from '../node/images/image-manager.js';
 import { imageHandlers } from '../node/images/image-server.js';
@@ -75,6 +76,7 @@ export function createKubeletServer(deps: NodeDeps, parts: KubeletServerParts, s
       host: settings.listenHost,
       port: config.kubeletPort,
       ...(config.readOnlyPort === 0 ? {} : { readOnlyPort: config.readOnlyPort }),
+      readOnlyHost: readOnlyHostOf(config, settings.listenHost),
       readOnlyDetails: config.readOnlyDetails,
       isPodAddress: (address) => isPodAddress(settings, address),
       tls: { ...settings.certificates.tls, requestCert: true, rejectUnauthorized: false },

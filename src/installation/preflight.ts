@@ -7,6 +7,7 @@ import { request } from 'node:http';
 import { connect, createServer } from 'node:net';
 import { systemClock } from '../base/clock.js';
 import { makeDirectories } from '../base/directories.js';
+import { readOnlyHostOf } from '../node/kubelet/server/read-only-view.js';
 import { hasIdentity } from '../security/ca/has-identity.js';
 import { loadIdentity } from '../security/ca/identity-store.js';
 import { parseToken } from '../security/ca/token.js';
@@ -15,6 +16,7 @@ import { DOCKER_SNAP_PROBLEM, isDockerSnap } from './docker-snap.js';
 export interface PreflightSettings extends Readonly<
   Record<'apiPort' | 'p2pPort' | 'kubeletPort' | 'readOnlyPort', number>
 > {
+  readonly readOnlyRemote?: boolean;
   readonly dataDir: string;
   readonly join?: string | undefined;
   readonly runtime: string;
@@ -85,7 +87,7 @@ async function checkPorts(config: PreflightSettings, address: string): Promise<v
     const other = seen.get(port);
     if (other !== undefined) throw new PreflightError(`${other} and ${flag} are both ${port}: give one another port`);
     seen.set(port, flag);
-    const code = await listenBriefly(port, address);
+    const code = await listenBriefly(port, key === 'readOnlyPort' ? readOnlyHostOf(config, address) : address);
     if (code === 'EADDRINUSE') {
       throw new PreflightError(
         `port ${port} is in use, perhaps by another agent on this machine: stop it, or give another port with ${flag}`,

@@ -15,7 +15,7 @@ const APP = 'app%3Dweb';
 
 describe('workloads on three hosts', function () {
   this.timeout(180_000);
-  const cluster = useCluster(3, { problems: [] });
+  const cluster = useCluster(3, { env: { SKEIN_READ_ONLY_REMOTE: 'true' }, problems: [] });
   before(function () {
     if (defaultKubectl === undefined) this.skip();
   });

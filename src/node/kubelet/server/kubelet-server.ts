@@ -72,6 +72,8 @@ export interface KubeletServerOptions extends ReadOnlyOptions {
   readonly authorize: (request: IncomingMessage, subresource: string) => boolean | string | Promise<boolean | string>;
   /** Absent for none; 10255; 0 for any. */
   readonly readOnlyPort?: number;
+  /** `host` if absent. */
+  readonly readOnlyHost?: string;
   readonly extra?: readonly ExtraHandler[];
 }
 
@@ -134,7 +136,7 @@ export class KubeletServer implements Service {
   }
 
   async start(): Promise<void> {
-    const { host, port, tls, readOnlyPort } = this.options;
+    const { host, port, tls, readOnlyPort, readOnlyHost = host } = this.options;
     const callers = {
       clock: this.deps.clock,
       namespaceAt: (address: string) => this.deps.pods.list().find((pod) => holds(pod, address))?.metadata.namespace,
@@ -155,7 +157,7 @@ export class KubeletServer implements Service {
         await this.listen(
           httpListener({ ...callers, name: 'kubelet-read-only' }, this.listener(false)),
           readOnlyPort,
-          host,
+          readOnlyHost,
         );
     } catch (error) {
       await this.stop();

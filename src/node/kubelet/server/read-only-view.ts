@@ -1,7 +1,6 @@
 /**
- * What the unauthenticated read-only port shows of pods, by the caller's address: everything to this machine, all pods
- * without their arguments, environment and annotations to other machines, and to a pod the same of its own namespace
- * only.
+ * What the unauthenticated read-only port shows of pods, by the caller's address: all of them to machines, and to a pod
+ * those of its own namespace. Arguments, environment and annotations are left out, also for this machine's users.
  */
 import type { Socket } from 'node:net';
 import type { Container, Pod } from '../../../api/types/core-v1.js';
@@ -13,11 +12,15 @@ export interface PodVisibility {
 }
 
 export interface ReadOnlyOptions {
-  /** Show details of pods to callers that are not this machine, too. */
+  /** Show the details of pods. */
   readonly readOnlyDetails?: boolean;
   /** Whether an address is in the pod network, on any node. */
   readonly isPodAddress?: (address: string) => boolean;
 }
+
+/** Where the port listens. Agents that share a machine have loopback addresses of their own. */
+export const readOnlyHostOf = (settings: { readonly readOnlyRemote?: boolean }, listenHost: string): string =>
+  settings.readOnlyRemote || listenHost.startsWith('127.') ? listenHost : '127.0.0.1';
 
 export const EVERYTHING: PodVisibility = { showsNamespace: () => true, details: true };
 
@@ -34,7 +37,7 @@ export function visibilityFor(
   pods: readonly Pod[],
   { readOnlyDetails: details = false, isPodAddress }: ReadOnlyOptions,
 ): PodVisibility {
-  if (isLocal(socket)) return EVERYTHING;
+  if (isLocal(socket)) return { ...EVERYTHING, details };
   const address = socket.remoteAddress?.replace(/^::ffff:/, '');
   if (address !== undefined && isPodAddress?.(address) !== true) return { showsNamespace: () => true, details };
   const [caller, ...others] = address === undefined ? [] : pods.filter((pod) => holds(pod, address));

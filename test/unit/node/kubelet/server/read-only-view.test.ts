@@ -66,6 +66,12 @@ describe('the read-only port', () => {
     assert.equal(shownTo('10.0.0.2'), 'old,a,a,b');
   });
 
+  it('shows the users of its own machine no details unless that is set', () => {
+    const socket = { remoteAddress: '127.0.0.1', localAddress: '127.0.0.1' };
+    assert.equal(visibilityFor(socket, [], {}).details, false);
+    assert.equal(visibilityFor(socket, [], { readOnlyDetails: true }).details, true);
+  });
+
   it('knows its own machine, and pods are not it', () => {
     assert.ok(isLocal({ remoteAddress: '10.0.0.1', localAddress: '10.0.0.1' }));
     assert.ok(isLocal({ remoteAddress: '127.0.0.1', localAddress: '127.0.0.2' }));
