@@ -1,5 +1,6 @@
 /** `skein access grant|list|revoke`: kubeconfigs for colleagues and for CI, each with its own rights and expiry. */
 import { existsSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { Option, type Command } from 'commander';
 import { stringify } from 'yaml';
 import { dns1123Label } from '../../api/names.js';
@@ -93,6 +94,8 @@ async function grant(name: string, flags: GrantFlags, context: CliContext): Prom
     throw new CliError(`${name} has access already: add --replace to end that, and to make a new kubeconfig`);
   if (flags.build !== undefined) await checkBuilder(client, flags.build, 'the holder', context);
   const open = await checkNamespaces(client, wanted.namespaces);
+  // The old kubeconfig must not end unless the new one can be saved.
+  if (output !== undefined) await changeKubeconfig(output, () => ({})).then(() => rm(output));
   if (wanted.right === 'deploy' && !flags.privileged) await confineAll(open, flags, context);
   await revokeGrant(client, name);
   const { token, expires } = await createGrant(client, wanted, lifeMs, context.clock.nowMs());

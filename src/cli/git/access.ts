@@ -10,6 +10,7 @@ import {
   ALLOWED_PORTS,
   allowedPathIn,
   allowedPathText,
+  allowsPath,
   machineAccessOf,
   type AllowedPath,
 } from '../../api/skein/machine-access.js';
@@ -18,6 +19,7 @@ import { unless } from '../../compose/deploy/project-client.js';
 import { NETWORK_KINDS } from '../../compose/translate/exposure.js';
 import { isWithin, TIME_ZONE } from '../../git/machine-paths.js';
 import { unlessMissing, type GitSource } from '../../git/source.js';
+import { GRANT_LABEL, ROLE_BINDINGS, ROLES } from '../access/objects.js';
 import { connect } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
@@ -36,6 +38,26 @@ export async function allowPaths({ client }: GitSource, namespace: string, setti
   await client
     .patch(NAMESPACES, '', namespace, 'merge', { metadata: { annotations } })
     .catch(unless((error) => isForbidden(error) && !settings.allowedPaths?.length));
+}
+
+/** Only its namespace confines a grant, so what the source gets there, the grant's holder gets too. */
+export async function refuseRaisingGrants({ client }: GitSource, namespace: ObjectMeta, settings: GitSettings) {
+  if (!['baseline', 'restricted'].includes(namespace.labels?.[POD_SECURITY] ?? '')) return;
+  const { paths } = machineAccessOf(namespace);
+  const added = (settings.allowedPaths ?? []).filter((one) => !allowsPath(paths, allowedPathIn(one)));
+  if (!settings.isPrivileged && added.length === 0) return;
+  const { items } = await client.list(ROLE_BINDINGS, { namespace: namespace.name ?? '', labelSelector: GRANT_LABEL });
+  const holders = items.flatMap(({ metadata, roleRef }) =>
+    roleRef.name === ROLES.deploy ? (metadata.labels?.[GRANT_LABEL] ?? []) : [],
+  );
+  if (holders.length === 0) return;
+  const gain = settings.isPrivileged ? 'become root' : `reach ${added.join(', ')}`;
+  throw new CliError(
+    printable(
+      `${holders.join(', ')} may deploy to ${namespace.name}, and would ${gain} on every node. ` +
+        'Run skein access revoke first; if that is intended, grant the access again afterwards',
+    ),
+  );
 }
 
 /** Whoever may write to a directory can turn an allowed path inside it into a link to anywhere. */

@@ -22,7 +22,7 @@ import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
 import { checkBuilder } from '../images/builder-check.js';
 import { confirm } from '../service.js';
-import { allowNeeds, checkAdoption, checkNesting } from './access.js';
+import { allowNeeds, checkAdoption, checkNesting, refuseRaisingGrants } from './access.js';
 import { checkDeployed, Follower, pendingIn } from './follow.js';
 import { checkNamespace, grant, namespacesOf, revoke } from './namespaces.js';
 import { clusterRights, needsClusterRights, POD_SECURITY, runnerObjects } from './objects.js';
@@ -45,6 +45,7 @@ async function install(
   const { client, name, namespace } = source;
   const slots = slotsOf(name, settings);
   for (const slot of slots) await checkNamespace(source, slot, settings);
+  for (const one of await namespacesOf(source)) await refuseRaisingGrants(source, one, settings);
   await checkNesting(source, settings);
   const labels = { [RUNNER_LABEL]: name, [POD_SECURITY]: 'restricted' };
   await source.apply(NAMESPACES, { metadata: { name: namespace, labels } });

@@ -4,7 +4,7 @@ import { CONFIGMAPS, NAMESPACES } from '../../api/resource.js';
 import { REPORT, RUNNER_LABEL, SOURCE_LABEL, type GitSettings } from '../../api/skein/git-sources.js';
 import { unless } from '../../compose/deploy/project-client.js';
 import { CliError } from '../failure.js';
-import { allowPaths } from './access.js';
+import { allowPaths, refuseRaisingGrants } from './access.js';
 import { POD_SECURITY, previewLimits, projectRights, type Wanted } from './objects.js';
 import { unlessMissing, type GitSource } from '../../git/source.js';
 
@@ -15,15 +15,17 @@ export const PREVIEW_LABEL = 'git.skein.dev/preview';
 export async function checkNamespace(
   source: GitSource,
   name: string,
-  { previews }: GitSettings,
+  settings: GitSettings,
   adopted: readonly string[] = [],
 ): Promise<void> {
+  const { previews } = settings;
   const found = await source.find(NAMESPACES, '', name);
   const { labels = {}, deletionTimestamp } = found?.metadata ?? {};
   const owner = labels[SOURCE_LABEL];
   const refusal = (text: string) => new CliError(`the namespace ${name} ${text}`);
   if (name.startsWith('kube-') || labels[RUNNER_LABEL]) throw refusal("is the cluster's own; choose another name");
   if (deletionTimestamp) throw refusal('is being deleted; try again when it is gone');
+  if (found) await refuseRaisingGrants(source, found.metadata, settings);
   if (!found || (owner === source.name && (labels[PREVIEW_LABEL] === name) === (previews !== undefined))) return;
   if (owner !== undefined) throw refusal(`belongs to the Git source ${owner}`);
   if (previews) throw refusal('exists, and previews would empty it; choose another name for the source');

@@ -1,8 +1,15 @@
 /** `skein access` with real agents: what the holder of a grant can do, and cannot. */
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { NAMESPACES } from '../../../src/api/resource.js';
+import { systemClock } from '../../../src/base/clock.js';
+import { connect } from '../../../src/cli/connection.js';
+import { refuseRaisingGrants } from '../../../src/cli/git/access.js';
+import { eventually } from '../../support/eventually.js';
 import { run } from '../../e2e/harness/command.js';
 import { defaultKubectl } from '../../e2e/harness/kubectl.js';
 import { localAgents, startTogether, type LocalAgent } from '../../e2e/harness/local-agent.js';
@@ -105,6 +112,46 @@ describe('access to one project', function () {
     await grant('guest', '--all-projects', '--view');
     assert.match(await must('guest', 'ls'), /bank/);
     assert.match(await refused('former', 'get', 'pods'), /must be logged in/);
+  });
+
+  it('ends its open watches, logs and tunnels when it is revoked, and no others', async () => {
+    await grant('leaver', '--project', 'shop');
+    const commands = [
+      ['get', 'secrets', '--watch'],
+      ['logs', '--follow', 'deploy/web'],
+      ['port-forward', 'deploy/web', ':80'],
+    ];
+    async function begin(user: string) {
+      const children = commands.map((words) =>
+        spawn(defaultKubectl ?? 'kubectl', words, { env: { ...process.env, ...envOf(user) } }),
+      );
+      await Promise.all(children.map(({ stdout }) => once(stdout, 'data')));
+      return children;
+    }
+    const [leaving, staying] = [await begin('leaver'), await begin('ci')];
+    try {
+      await must('admin', 'access', 'revoke', 'leaver');
+      await eventually('all have ended', 30_000, () => leaving.every(({ exitCode }) => exitCode !== null));
+      assert.ok(staying.every(({ exitCode }) => exitCode === null));
+    } finally {
+      for (const child of [...leaving, ...staying]) child.kill();
+    }
+  });
+
+  it('is not replaced if the new kubeconfig cannot be saved', async () => {
+    const replace = ['access', 'grant', 'ci', '-p', 'shop', '--replace', '-o', join(fileOf('guest'), 'below')];
+    assert.match(await refused('admin', ...replace), /cannot change the kubeconfig/);
+    await must('ci', 'get', 'pods');
+  });
+
+  it('is not made root by a Git source that takes over its project', async () => {
+    const context = { env: {}, homeDir: folder, clock: systemClock, stderr: process.stderr };
+    const source = await connect({ kubeconfig: fileOf('admin') }, context as never);
+    const { metadata } = await source.client.get(NAMESPACES, '', 'shop');
+    const add = (settings: object) => refuseRaisingGrants(source as never, metadata, settings as never);
+    await assert.rejects(add({ isPrivileged: true }), /ci may deploy to shop, and would become root/);
+    await assert.rejects(add({ allowedPaths: ['/srv'] }), /would reach \/srv/);
+    await add({});
   });
 
   it('works on a new machine although the peer that made it is gone', async () => {

@@ -2,7 +2,8 @@
 import type { Clock } from '../../../base/clock.js';
 import { uuid, type Random } from '../../../base/random.js';
 import { methodNotAllowed, unauthorized } from '../../../api/errors.js';
-import { type Authenticator, basicPasswordOf, bearerTokenOf } from '../../../security/authn/authenticator.js';
+import { basicPasswordOf, bearerTokenOf } from '../../../security/authn/authenticator.js';
+import type { Authenticator, Credentials } from '../../../security/authn/authenticator.js';
 import { ANONYMOUS_USER, type UserInfo } from '../../../security/authn/user.js';
 import type { AuthorizationAttributes, Authorizer } from '../../../security/authz/authorizer.js';
 import type { AuditLog } from '../audit/audit-log.js';
@@ -44,7 +45,16 @@ export interface Routed {
   readonly route: Route | undefined;
   readonly attributes: AuthorizationAttributes;
   readonly auditId: string;
+  /** Rejects if the request would be refused now. */
+  readonly recheck: () => Promise<void>;
 }
+
+/**
+ * A pod's token and an identity provider's expire in the ordinary course of things, and are then renewed. That must not
+ * end a shell, so only the rights of their users are checked again.
+ */
+const canBeRevoked = ({ name, extra }: UserInfo) =>
+  name.startsWith('system:') && extra?.['authentication.kubernetes.io/pod-name'] === undefined;
 
 /** The id that the client, or a proxy before this server, has given to the request. */
 function auditIdOf({ headers }: ApiRequest): string | undefined {
@@ -72,9 +82,11 @@ export class Gatekeeper {
     const { pathname, searchParams } = url;
     const routes = path || !extension ? [] : routesAt(extension.routes, pathname);
     const route = routes.find(({ methods }) => methods.includes(method));
-    let requester;
+    let requester: UserInfo;
+    let credentials: Credentials | undefined;
     try {
-      requester = await this.authenticate(request, route);
+      credentials = this.credentialsOf(request, route);
+      requester = await this.authenticate(credentials);
       if (route?.basicAuth && requester.name === ANONYMOUS_USER) throw unauthorized();
     } catch (error) {
       if (route?.basicAuth) response.setHeader?.('WWW-Authenticate', 'Basic realm="skein"');
@@ -100,11 +112,23 @@ export class Gatekeeper {
       annotations: decisionAnnotations(decision),
     });
     if (decision.decision !== 'allow') throw refusal(attributes, decision.reason);
-    return { requester, user, target, route, attributes, auditId, beganMs };
+    const recheck = async () => {
+      if (canBeRevoked(requester)) await this.authenticate(credentials);
+      if (user !== requester) actingUser(request, asked, authorizer);
+      const now = decide(authorizer, attributes);
+      if (now.decision.decision !== 'allow') throw refusal(now.attributes, now.decision.reason);
+    };
+    return { requester, user, target, route, attributes, auditId, beganMs, recheck };
   }
 
-  private authenticate(request: ApiRequest, route: Route | undefined): Promise<UserInfo> {
-    if (this.insecureUser && !request.headers.authorization) return Promise.resolve(this.insecureUser);
+  private authenticate(credentials: Credentials | undefined): Promise<UserInfo> {
+    if (!credentials && this.insecureUser) return Promise.resolve(this.insecureUser);
+    return this.deps.authenticator.authenticate(credentials ?? {});
+  }
+
+  /** Undefined if the insecure user stands in for them. */
+  private credentialsOf(request: ApiRequest, route: Route | undefined): Credentials | undefined {
+    if (this.insecureUser && !request.headers.authorization) return undefined;
     const { certificate } = connectionOf(request);
     if (certificate?.expiresMs !== undefined) {
       this.requests?.certificate(certificate.expiresMs - this.deps.clock.nowMs());
@@ -112,9 +136,6 @@ export class Gatekeeper {
     const { authorization } = request.headers;
     const bearerToken =
       bearerTokenOf(authorization) ?? (route?.basicAuth ? basicPasswordOf(authorization) : takeProtocolToken(request));
-    return this.deps.authenticator.authenticate({
-      ...(certificate ? { certificate } : {}),
-      ...(bearerToken === undefined ? {} : { bearerToken }),
-    });
+    return { ...(certificate ? { certificate } : {}), ...(bearerToken === undefined ? {} : { bearerToken }) };
   }
 }

@@ -35,6 +35,7 @@ import { observerOf } from './exchange-observer.js';
 import { Gatekeeper, type Answered, type GatekeeperDeps, type Routed } from './gatekeeper.js';
 import { Intake, type IntakeDeps, type IntakeOptions } from './intake.js';
 import { Listener, type Front, type ListenerHandlers, type ListenerOptions } from './listener.js';
+import { LongRequests } from './long-requests.js';
 import { FrontThread, type SpawnFront } from '../front/front-thread.js';
 import { PathHandler } from './path-handler.js';
 import { NO_BODY, recordBody } from './request-body.js';
@@ -103,6 +104,8 @@ function urlOf(request: ApiRequest): URL {
   return url;
 }
 
+const mayBeLong = ({ target }: Routed) => !target || target.verb === 'watch' || isNodeBound(target.path, target.verb);
+
 const codeOf = (error: unknown): number =>
   error instanceof ApiError ? error.code : error instanceof TooManyRequests ? 429 : 500;
 
@@ -122,6 +125,7 @@ export class ApiServer implements Service {
   private readonly requests: RequestMetrics | undefined;
   private readonly gatekeeper: Gatekeeper;
   private readonly intake: Intake;
+  private readonly longRequests: LongRequests;
 
   constructor(
     private readonly deps: ApiServerDeps,
@@ -131,6 +135,7 @@ export class ApiServer implements Service {
     setMaxListeners(0, this.stopping.signal);
     this.reads = deps.reads ?? new ObjectReads(deps);
     this.intake = new Intake(deps, this.reads, options);
+    this.longRequests = new LongRequests(deps);
     const limits = { watch: options.watch ?? DEFAULT_WATCH_LIMITS };
     this.resources = new ResourceHandler(
       { ...deps, reads: this.reads, fanOut: () => this.listener.fanOut() },
@@ -228,9 +233,13 @@ export class ApiServer implements Service {
       this.tellPeers(request, response, routed.user);
       span = requestSpan(this.deps, { request, url, ...routed });
       const { body, release } = await within(span, () => this.intake.admit(request, response, routed, measured));
+      const over = mayBeLong(routed)
+        ? this.longRequests.follow({ check: routed.recheck, end: () => response.destroy() })
+        : undefined;
       try {
         await within(span, () => this.dispatch(request, response, url, routed, body));
       } finally {
+        over?.();
         release();
       }
       measured?.end(response.statusCode);
@@ -384,6 +393,8 @@ export class ApiServer implements Service {
       const measured = this.measure(request, url, path);
       socket.once('close', () => measured?.end(answered.statusCode));
       const routed = await this.gatekeeper.route(request, answered, url, path);
+      if (!socket.destroyed)
+        socket.once('close', this.longRequests.follow({ check: routed.recheck, end: () => socket.destroy() }));
       const span = requestSpan(this.deps, { request, url, ...routed });
       socket.once('close', () => span?.end());
       await within(span, () => this.connect(request, answered, url, routed, socket, head));
