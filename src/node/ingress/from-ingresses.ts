@@ -6,6 +6,7 @@ import { atOnce } from '../../base/steps.js';
 import { expectsCertificates } from '../../api/gateway/certificate-requests.js';
 import { regexProblem } from '../../api/gateway/regex.js';
 import { INGRESSES } from '../../api/resource.js';
+import { restrictionOf } from '../../api/skein/ingress-class.js';
 import type { Secret } from '../../api/types/core-v1.js';
 import type { HTTPIngressPath, Ingress, IngressBackend } from '../../api/types/networking-v1.js';
 import type { ObjectSteps } from '../../client/shared-work.js';
@@ -91,6 +92,8 @@ export function* ingressSteps(
 const placeOf = ({ origin, host, path, match }: Route) => `${origin.namespace} ${match} ${host} ${path}`;
 
 const REGEX_MARKS = /[\\^$|?*+()[\]{}]/;
+
+const CLOSED = 'all requests get 503, because the Ingress would be unprotected';
 
 class IngressReader {
   readonly origin: Origin;
@@ -230,10 +233,15 @@ class IngressReader {
 
   private options(): RouteOptions {
     if (this.isClosed) return { closed: true };
+    const restriction = restrictionOf(this.ingress);
+    if (restriction !== undefined) {
+      this.problem('AnnotationNotUsed', `${restriction} cannot be applied; ${CLOSED}`);
+      return { closed: true };
+    }
     const context = { ...this.settings, owner: this.origin.owner };
     const { options, problems, unprotected } = readOptions(this.annotations, context);
     if (problems.length > 0) {
-      const closed = unprotected ? '; all requests get 503, because the Ingress would be unprotected' : '';
+      const closed = unprotected ? `; ${CLOSED}` : '';
       this.problem('AnnotationNotUsed', `${problems.join('; ')}${closed}`);
     }
     const auth = this.basicAuth();

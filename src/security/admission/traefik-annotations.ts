@@ -1,6 +1,6 @@
 /**
- * Warns that skein serves an Ingress without the restrictions of its Traefik annotations. Manifests for k3s often name
- * no class, so they get skein's. Earlier releases served them, so they are not refused.
+ * Warns that an Ingress is closed, because skein cannot apply the restrictions of its Traefik annotations. Manifests
+ * for k3s often name no class, so they get skein's.
  */
 import { isServed, restrictionOf } from '../../api/skein/ingress-class.js';
 import type { Ingress, IngressClass } from '../../api/types/networking-v1.js';
@@ -16,6 +16,6 @@ export const traefikAnnotationWarning: AdmissionPlugin = {
     const restriction = restrictionOf(object as Ingress);
     if (restriction === undefined) return;
     if (!isServed(object as Ingress, lookups.list(NETWORKING, 'ingressclasses') as readonly IngressClass[])) return;
-    effects.warn(`skein serves this Ingress and ignores the annotation ${restriction}, so it restricts nobody`);
+    effects.warn(`this Ingress answers 503, because skein cannot apply the annotation ${restriction}`);
   },
 };

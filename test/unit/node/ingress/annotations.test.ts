@@ -123,14 +123,17 @@ const secrets: Readonly<Record<string, Secret>> = {
   map: { metadata: {}, data: data({ ann: HASH, auth: `bob:${HASH}` }) },
 };
 
-function served(annotations: Readonly<Record<string, string>>) {
+function served(annotations: Readonly<Record<string, string>>, others = {}) {
   const ingress: Ingress = {
     metadata: {
       namespace: 'ns',
       name: 'web',
-      annotations: Object.fromEntries(
-        Object.entries(annotations).map(([name, value]) => [`nginx.ingress.kubernetes.io/${name}`, value]),
-      ),
+      annotations: {
+        ...others,
+        ...Object.fromEntries(
+          Object.entries(annotations).map(([name, value]) => [`nginx.ingress.kubernetes.io/${name}`, value]),
+        ),
+      },
     },
     spec: {
       tls: [{ hosts: ['web.com'] }],
@@ -154,6 +157,17 @@ function fateOf(name: string, value: string, also: Readonly<Record<string, strin
   if (after.problems.includes(name)) return after.routes.every(({ options }) => options.closed) ? 'closed' : 'named';
   return isDeepStrictEqual(before, after) ? 'nothing' : 'works';
 }
+
+describe('an Ingress with a middleware of Traefik', () => {
+  it('lets nobody pass, because that may have asked for a password', () => {
+    const { routes, problems } = served(
+      {},
+      { 'traefik.ingress.kubernetes.io/router.middlewares': 'ns-auth@kubernetescrd' },
+    );
+    assert.ok(routes.length > 0 && routes.every(({ options }) => options.closed));
+    assert.match(problems, /router\.middlewares cannot be applied; all requests get 503/);
+  });
+});
 
 describe('annotations of ingress-nginx', () => {
   it('work, or are named in an Event, unless they only tune nginx', () => {

@@ -294,7 +294,7 @@ describe('admission of storage', () => {
 });
 
 describe('TraefikAnnotationWarning', () => {
-  it('warns of a middleware only where skein serves the Ingress without it', () => {
+  it("warns of a middleware only where the Ingress is skein's", () => {
     const ingressclasses = [
       named('skein', { spec: { controller: 'skein.dev/ingress' } }),
       named('traefik', { spec: { controller: 'traefik.io/ingress-controller' } }),
@@ -308,7 +308,10 @@ describe('TraefikAnnotationWarning', () => {
       assert.equal(outcome(traefikAnnotationWarning, { ...request, effects }, { ingressclasses }), 'allowed');
       return warnings.join();
     };
-    assert.match(warningsOf('skein', 'middlewares'), /ignores the annotation .*router\.middlewares/);
+    assert.match(
+      warningsOf('skein', 'middlewares'),
+      /503, because skein cannot apply the annotation .*router\.middlewares/,
+    );
     assert.deepEqual([warningsOf('traefik', 'middlewares'), warningsOf('skein', 'priority')], ['', '']);
   });
 });
