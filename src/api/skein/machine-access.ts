@@ -8,6 +8,8 @@ import { annotatedList } from './docker-annotations.js';
 export const ALLOWED_PATHS = 'pod-security.skein.dev/host-paths';
 /** A comma-separated list of port numbers. */
 export const ALLOWED_PORTS = 'pod-security.skein.dev/localhost-ports';
+/** A comma-separated list of addresses that are no node's, and that Services may have as external IPs. */
+export const ALLOWED_ADDRESSES = 'pod-security.skein.dev/external-ips';
 
 export interface AllowedPath {
   readonly path: string;

@@ -1,4 +1,5 @@
 /** How a service is reached: by its names inside the project, at published ports, and under host names. */
+import { parseAddress } from '../../base/ip-address.js';
 import { isIP } from 'node:net';
 import { ALL_PORTS, DNS_ALIASES, LOCALHOST_PORTS, PUBLISHED_PORTS } from '../../api/skein/docker-annotations.js';
 import type { Service, ServiceSpec } from '../../api/types/core-v1.js';
@@ -148,6 +149,17 @@ function addService(draft: Draft, name: string, spec: ServiceSpec, annotations: 
   });
 }
 
+/** A machine may have further addresses that its Node does not list, so such a port is not refused. */
+function warnOfForeignAddresses({ context }: Draft, published: readonly Published[]): void {
+  const own = (context.options.machines?.nodes ?? []).flatMap(({ status }) => status?.addresses ?? []);
+  for (const { ip, item } of own.length > 0 ? published : [])
+    if (ip !== '' && own.every(({ address }) => parseAddress(address) !== parseAddress(ip)))
+      item.warn(
+        `no node is known by ${ip}; the service would get what all pods and nodes send to that port`,
+        'exposure',
+      );
+}
+
 /** One Service for each way of publishing. */
 function addPublished(draft: Draft, published: readonly Published[], checksClients: boolean): void {
   const suffixOf = ({ ip, port }: Published) =>
@@ -215,6 +227,7 @@ export function addPorts(
   const wanted = draft.pod.hostNetwork || isClosed ? [] : all;
   for (const one of wanted.filter(({ ip }) => isLoopback(ip))) addLoopback(draft, one);
   const published = wanted.filter(({ ip, port }) => !isLoopback(ip) && !discovery.isReplaced(draft.key, port));
+  warnOfForeignAddresses(draft, published);
   // A forwarding node replaces the client's address with its own, which an allow list for the LAN would accept.
   const checksClients =
     isProxy(service) && !discovery.isReplaced(draft.key, 80) && (isIsolated || socketMountsOf(service).length > 0);

@@ -5,7 +5,7 @@
  */
 import { forbidden } from '../../api/errors.js';
 import { isNetworkLabel } from '../../api/skein/compose-networks.js';
-import { ALLOWED_PATHS, ALLOWED_PORTS } from '../../api/skein/machine-access.js';
+import { ALLOWED_ADDRESSES, ALLOWED_PATHS, ALLOWED_PORTS } from '../../api/skein/machine-access.js';
 import { MASTERS_GROUP } from '../authz/authorizer.js';
 import { RbacAuthorizer } from '../authz/rbac/rbac-authorizer.js';
 import type { AdmissionPlugin } from './admission.js';
@@ -23,7 +23,7 @@ export const sharedNetworkAdmission: AdmissionPlugin = {
     const added = Object.entries(object?.metadata.labels ?? {}).find(
       ([key, value]) => isNetworkLabel(key) && oldObject?.metadata.labels?.[key] !== value,
     );
-    const exception = [ALLOWED_PATHS, ALLOWED_PORTS].find((key) => {
+    const exception = [ALLOWED_PATHS, ALLOWED_PORTS, ALLOWED_ADDRESSES].find((key) => {
       const value = object?.metadata.annotations?.[key];
       return value !== undefined && value !== oldObject?.metadata.annotations?.[key];
     });

@@ -34,6 +34,20 @@ describe('addresses of Services in other namespaces', () => {
     assert.doesNotThrow(write(at('c', '192.0.2.9', 443), at('c', '192.0.2.9', 443)));
   });
 
+  it("must be a node's or an allowed one in a confined namespace, unless they were stored before", () => {
+    const labels = { 'pod-security.kubernetes.io/enforce': 'baseline' };
+    const annotations = { 'pod-security.skein.dev/external-ips': '192.0.2.2' };
+    const state = lookups({
+      namespaces: [{ metadata: { name: 'c', labels, annotations } }],
+      nodes: [{ metadata: { name: 'h1' }, status: { addresses: [{ type: 'InternalIP', address: '192.0.2.1' }] } }],
+    });
+    const confined = (ip: string, more = {}) =>
+      externalIps.validate?.(attributes('services', at('c', ip, 80), { namespace: 'c', ...more }), state);
+    assert.throws(() => confined('192.0.2.3'), /192.0.2.3.*no node has this address/);
+    confined('192.0.2.3', { operation: 'UPDATE', oldObject: at('c', '192.0.2.3', 80) });
+    for (const ip of ['192.0.2.1', '192.0.2.2']) confined(ip);
+  });
+
   it('cannot be taken as a cluster IP in another spelling', () => {
     const six = (namespace: string, ip: string) =>
       service(namespace, { type: 'ClusterIP', clusterIP: ip, clusterIPs: [ip], ipFamilies: ['IPv6'] });
