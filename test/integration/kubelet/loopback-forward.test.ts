@@ -25,7 +25,8 @@ import type { Sandbox } from '../../../src/node/runtime/runtime.js';
 
   it("passes on the server's close, after all that it sent", async () => {
     const answer = 'x'.repeat(3_000_000);
-    const server = createServer((socket) => socket.end(answer)).listen(0, '127.0.0.1');
+    // The client leaves without ending its side, which the server sees as a reset.
+    const server = createServer((socket) => socket.on('error', () => undefined).end(answer)).listen(0, '127.0.0.1');
     await once(server, 'listening');
     // Without an address, the relay enters the network namespace of this very process.
     const sandbox = { ips: [], hostNetwork: false, pid: process.pid } as unknown as Sandbox;
