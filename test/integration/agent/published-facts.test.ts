@@ -89,7 +89,9 @@ describe('facts that an agent publishes', function () {
 
   it('give `skein up` the port of its Ingress', async () => {
     const file = join(folder, 'compose.yaml');
-    await writeFile(file, 'name: blog\nservices:\n  web: {image: web, x-skein: {host: blog.test, port: 80}}\n');
+    // Nothing listens at the address of a fake pod.
+    const web = '{image: web, healthcheck: {disable: true}, x-skein: {host: blog.test, port: 80}}';
+    await writeFile(file, `name: blog\nservices:\n  web: ${web}\n`);
     const [program, ...args] = commandLine(MAIN, 'up', '-f', file);
     // The first run may end before the Ingress has a status.
     await until('the URL', async () => {
