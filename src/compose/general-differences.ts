@@ -67,10 +67,7 @@ export function generalDifferences({ services }: Translation): Warning {
       mounts.some((one) => one.projected && !one.isCopied),
       'secrets and configs are read-only, with the mode 0444 by default',
     ],
-    [
-      mounts.some((one) => one.emptyDir?.medium),
-      'a tmpfs keeps its files when the container is restarted, and programs can be run from it',
-    ],
+    [mounts.some((one) => one.emptyDir?.medium), 'a tmpfs keeps its files when the container is restarted'],
     [true, 'containers get no swap; without reservations, they yield first when CPU or memory is short'],
     [true, "containers see KUBERNETES_* variables, and the cluster's search domains with ndots:5"],
     [

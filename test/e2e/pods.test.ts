@@ -25,8 +25,17 @@ const SERVE = `command: [busybox, httpd, -f, -p, '8080', -h, /etc]`;
 const fill = (file: string) => `command: [sh, -c, 'head -c 3000000 /dev/zero > ${file}; sleep 3600']`;
 const sidecar = (name: string) =>
   `{name: ${name}, image: 'busybox:1.36', restartPolicy: Always, command: [sh, -c, 'trap "sleep 1; exit" TERM; while :; do sleep 0.1; done']}`;
+const IS_CRI = process.env['SKEIN_E2E_RUNTIME'] === 'cri';
 const PODS = [
   pod('plain', '', REST).replace('labels:', `annotations: {skein.dev/ulimits: 'stack=-1:-1'}, labels:`),
+  pod(
+    'limited',
+    'volumes: [{name: memory, emptyDir: {medium: Memory, sizeLimit: 4Mi}}]',
+    `${REST}, volumeMounts: [{name: memory, mountPath: /memory}]`,
+  ).replace(
+    'labels:',
+    `annotations: {${IS_CRI ? '' : `skein.dev/pids-limit: '12', `}skein.dev/tmpfs-options: 'memory:noexec,memory:mode=750,memory:uid=7'}, labels:`,
+  ),
   pod('confined', 'securityContext: {runAsGroup: 5, seccompProfile: {type: RuntimeDefault}}', REST),
   pod('strict', 'securityContext: {seccompProfile: {type: Localhost, localhostProfile: strict.json}}', REST),
   pod('named', 'hostname: one\n  subdomain: family\n  setHostnameAsFQDN: true', REST),
@@ -103,12 +112,20 @@ describe('pods on a node', function () {
     assert.deepEqual(await inside('plain', 'cat /etc/hostname'), ['plain']);
   });
 
+  it('keep to their limit of processes, and run no program from a tmpfs with noexec', async () => {
+    const run = 'stat -c "%a %u" /memory; cp /bin/busybox /memory/; /memory/busybox true 2>/dev/null || echo refused';
+    assert.deepEqual(await inside('limited', run), ['750 7', 'refused']);
+    const limit = await inside('limited', 'cat /sys/fs/cgroup/pids.max /sys/fs/cgroup/pids/pids.max 2>/dev/null; true');
+    // The CRI has no field for it.
+    assert.deepEqual(limit, [IS_CRI ? 'max' : '12']);
+  });
+
   it('have no limit where they ask for none, also in commands', async () => {
     const limits = await inside('plain', `awk '/stack/ {print $4}' /proc/1/limits /proc/self/limits`);
     // The CRI has no field for ulimits.
     assert.deepEqual(
       limits,
-      process.env['SKEIN_E2E_RUNTIME'] === 'cri'
+      IS_CRI
         ? await inside('named', `awk '/stack/ {print $4}' /proc/1/limits /proc/self/limits`)
         : ['unlimited', 'unlimited'],
     );

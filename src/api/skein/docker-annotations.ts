@@ -54,6 +54,14 @@ export const UNSET_VARIABLES = 'skein.dev/unset-variables';
 export const STOP_SIGNAL = 'skein.dev/stop-signal';
 /** On a pod: resource limits as `nofile=SOFT:HARD`, separated by commas; -1 is no limit. */
 export const ULIMITS = 'skein.dev/ulimits';
+/** On a pod: how many processes and threads a container may have. */
+export const PIDS_LIMIT = 'skein.dev/pids-limit';
+/** The largest number that the kernel takes. */
+export const MAX_PIDS_LIMIT = 2 ** 22;
+/** On a pod: mount options of its `emptyDir` volumes in memory, as `VOLUME:OPTION`, separated by commas. */
+export const TMPFS_OPTIONS = 'skein.dev/tmpfs-options';
+export const isTmpfsOption = (text: string): boolean =>
+  /^(noexec|nosuid|nodev|mode=[0-7]{3,4}|[ug]id=\d{1,9}|nr_inodes=[1-9]\d{0,5}k?)$/.test(text);
 /** On a pod of a project: where its containers get the read-only Docker API, as paths separated by commas. */
 export const DOCKER_SOCKET = 'skein.dev/docker-socket';
 /** On a pod of a project: the {@link KERNEL_DEVICES} that its containers get, separated by commas. */
@@ -81,6 +89,7 @@ export const PER_CONTAINER = [
   UNSET_VARIABLES,
   STOP_SIGNAL,
   ULIMITS,
+  PIDS_LIMIT,
   DOCKER_SOCKET,
   DEVICES,
 ];

@@ -93,11 +93,12 @@ export class Field {
   }
 
   /** Permission bits: a number, or octal digits in a string. */
-  mode(): number | undefined {
-    if (typeof this.tree.value === 'number') return this.integer(0, 0o777);
-    return this.parsed('a file mode such as 0440', (text) =>
-      /^0?o?[0-7]{3}$/.test(text) ? Number.parseInt(text.slice(-3), 8) : undefined,
-    );
+  mode(highest = 0o777): number | undefined {
+    if (typeof this.tree.value === 'number') return this.integer(0, highest);
+    return this.parsed('a file mode such as 0440', (text) => {
+      const bits = Number.parseInt(/^0?o?([0-7]{3,4})$/.exec(text)?.[1] ?? '', 8);
+      return bits <= highest ? bits : undefined;
+    });
   }
 
   /** Rounded up. */

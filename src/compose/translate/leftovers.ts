@@ -14,13 +14,11 @@ export const WITHOUT_EFFECT: readonly (readonly [why: string, prefix: string, ke
   [
     TUNING,
     'services.*',
-    'pids_limit memswap_limit mem_swappiness oom_kill_disable oom_score_adj cpu_shares cpu_count cpu_percent cpu_period cpu_quota ' +
-      'cpu_rt_period cpu_rt_runtime cpuset blkio_config cgroup cgroup_parent storage_opt isolation domainname mac_address userns_mode uts ' +
-      'device_cgroup_rules',
+    'memswap_limit mem_swappiness oom_kill_disable oom_score_adj cpu_shares cpu_count cpu_percent cpu_rt_period cpu_rt_runtime cpuset ' +
+      'blkio_config cgroup cgroup_parent storage_opt isolation domainname mac_address userns_mode uts device_cgroup_rules',
   ],
   ['services on a shared network are reached by their own names', 'services.*', 'external_links'],
   [TUNING, 'services.*.deploy', 'endpoint_mode rollback_config'],
-  [TUNING, 'services.*.deploy.resources.limits', 'pids'],
   [TUNING, 'services.*.deploy.restart_policy', 'delay window'],
   [TUNING, 'services.*.deploy.update_config', 'max_failure_ratio'],
   ['the service runs once for each change', 'services.*.deploy', 'update_config'],
@@ -30,7 +28,6 @@ export const WITHOUT_EFFECT: readonly (readonly [why: string, prefix: string, ke
   [TUNING, 'services.*.networks.*', 'priority gw_priority interface_name driver_opts'],
   [TUNING, 'services.*.volumes.*', 'consistency'],
   [TUNING, 'services.*.volumes.*.bind', 'selinux propagation recursive'],
-  [TUNING, 'services.*.volumes.*.tmpfs', 'mode'],
   ['the file belongs to root', 'services.*.secrets.*', 'uid gid'],
   ['the file belongs to root', 'services.*.configs.*', 'uid gid'],
   ['it is not passed to docker build', 'services.*.build', 'isolation ulimits provenance sbom'],
@@ -49,14 +46,20 @@ function whyWithoutEffect({ path }: Field): string | undefined {
   )?.[0];
 }
 
-const PROTECTIVE_OPTION = /^encrypted$|\.(host_binding_ipv4|enable_icc)$/;
+/** Whether a network's option is known only to tune or to open something. */
+function isHarmless([option, value]: [string, Field]): boolean {
+  if (/\.enable_(icc|ip_masquerade)$/.test(option)) return value.text() === 'true';
+  return /(^|\.)(mtu|bridge\.name|default_bridge|container_iface_prefix|trusted_host_interfaces)$/.test(option);
+}
 
 /** Whether Docker would keep something private because of this key. */
 function protects(field: Field): boolean {
-  const [section, , key] = field.path;
+  const key = field.path.at(-1);
+  if (key === 'recursive') return field.text() === 'disabled' || field.text() === 'readonly';
   if (!field.isMapping) return false;
+  if (key === 'storage_opt') return field.has('size');
   if (key === 'logging') return field.get('driver').text() === 'none';
-  return section === 'networks' && field.entries().some(([option]) => PROTECTIVE_OPTION.test(option));
+  return key === 'driver_opts' && !field.entries().every(isHarmless);
 }
 
 /** Warns, and returns the messages of the errors. */

@@ -1,25 +1,20 @@
 /** `volumes`, `tmpfs`, `shm_size`, `secrets` and `configs` of a service as volumes of its pod. */
 import { posix } from 'node:path';
-import { COPIED_VOLUMES, DOCKER_SOCKET, FILLED_VOLUMES } from '../../api/skein/docker-annotations.js';
+import { COPIED_VOLUMES, DOCKER_SOCKET, FILLED_VOLUMES, isTmpfsOption } from '../../api/skein/docker-annotations.js';
 import { quote } from '../problems.js';
 import { attach, isMounted, type Placement, type Source } from './attach.js';
 import { addEmptyDirectories, addInnerVolumes, bindMount, noteBackup, noteHostPath } from './binds.js';
 import { donorsOf } from './dependencies.js';
 import { addStandIn, isSocketMount, socketMountsOf } from './docker-socket.js';
 import { definitionOf, present, type Context, type Draft } from './draft.js';
-import { bytesOf, sizeText, type Field } from './field.js';
+import { bytesOf, type Field } from './field.js';
 import { objectName } from './names.js';
+import { noteGrantOwner } from './owners.js';
 import type { ProjectDirectories } from './project-directories.js';
 import { needsParts, projectedFiles, readContent } from './project-files.js';
 import { warnOfSharedMemory, warnOfSharedVolume } from './sharing.js';
+import { addTmpfs, addTmpfsMount, attachTmpfs, memory, noteTmpfsOptions, optionIn, warnOfOptions } from './tmpfs.js';
 import { addImageVolumes, attachAnonymous } from './unnamed-volumes.js';
-
-const memory = (bytes: number | undefined): Source => ({
-  emptyDir: { medium: 'Memory', ...(bytes ? { sizeLimit: sizeText(bytes) } : {}) },
-});
-
-const optionIn = (options: readonly string[], name: string) =>
-  options.find((one) => one.startsWith(`${name}=`))?.slice(name.length + 1);
 
 const flagsOf = (options: Field) => (options.get('o').text() ?? '').split(',').filter((one) => one !== '');
 
@@ -29,7 +24,7 @@ function driverSource(draft: Draft, options: Field): Source {
   const device = options.get('device').required();
   const flags = flagsOf(options);
   const others = flags.filter((one) => !/^(r?bind$|r[ow]$|defaults$|addr=|size=)/.test(one));
-  if (others.length > 0) options.get('o').warn(`${others.join(',')} has no effect`);
+  warnOfOptions(options.get('o'), type === 'tmpfs' ? others.filter((one) => !isTmpfsOption(one)) : others);
   if (type === 'tmpfs') return memory(bytesOf(optionIn(flags, 'size') ?? ''));
   if (flags.some((one) => /^r?bind$/.test(one)) && device.startsWith('/')) {
     noteHostPath(draft, device, options);
@@ -90,6 +85,7 @@ function volumeMount(draft: Draft, mount: Field, placement: Placement): void {
   if (source.emptyDir) warnOfSharedMemory(draft, key, volume);
   const readOnly = flagsOf(volume.get('driver_opts')).includes('ro') || undefined;
   const name = attach(draft, source, { ...placement, ...present({ subPath, readOnly }) });
+  if (source.emptyDir) noteTmpfsOptions(draft, name, flagsOf(volume.get('driver_opts')));
   if (isFilled) draft.annotate(FILLED_VOLUMES, name);
   if (source.hostPath) noteBackup(draft, name, volume.get('x-skein'), { ...placement, ...present({ readOnly }) });
 }
@@ -105,13 +101,21 @@ function grantedContent({ context }: Draft, definition: Field): Buffer {
   );
 }
 
+/** Docker mounts the file itself, so that one which others may not read stays so. Git stores no such mode. */
+function privateFileOf({ files, project }: Context, definition: Field) {
+  const file = definition.get('file').text();
+  const facts = file === undefined || project.commit ? undefined : files.stat(file);
+  return facts && !(facts.mode & 0o004) ? { mode: facts.mode & 0o550, owner: facts.owner } : undefined;
+}
+
 function grant(draft: Draft, section: 'secrets' | 'configs', item: Field): void {
   const key = item.get('source').required();
   const definition = definitionOf(draft.context, section, key, item);
   const isSecret = section === 'secrets';
   const mountPath = posix.resolve(isSecret ? '/run/secrets' : '/', item.get('target').text() ?? key);
   const path = posix.basename(mountPath);
-  const mode = item.get('mode').mode() ?? 0o444;
+  const own = item.get('mode').isSet ? undefined : privateFileOf(draft.context, definition);
+  const mode = item.get('mode').mode() ?? own?.mode ?? 0o444;
   const name = definition.get('name').text() ?? key;
   const external = { name: objectName(name), items: [{ key: name, path, mode }] };
   const placement = { mountPath, subPath: path, readOnly: true };
@@ -124,7 +128,8 @@ function grant(draft: Draft, section: 'secrets' | 'configs', item: Field): void 
   const isPrivate = isSecret || definition.has('environment') || (file && draft.context.files.isSecret?.(file));
   const source = projectedFiles(draft, [{ path, mode, content }], isPrivate === true);
   const volume = attach(draft, source, placement);
-  if (needsParts(content)) draft.annotate(COPIED_VOLUMES, volume);
+  if (own ?? needsParts(content)) draft.annotate(COPIED_VOLUMES, volume);
+  if (own) noteGrantOwner(draft, `${volume}/${path}`, own.owner);
 }
 
 /** `volumes_from`: the other service's mounts, except those in memory and those whose place is taken. */
@@ -160,7 +165,7 @@ export function addMounts(draft: Draft, directories: ProjectDirectories, drafts:
     if (type === 'bind') binds.push([mount, placement]);
     if (type === 'volume') volumeMount(draft, mount, placement);
     else if (type === 'bind') bindMount(draft, mount, directories, placement);
-    else if (type === 'tmpfs') attach(draft, memory(mount.get('tmpfs').get('size').bytes()), placement);
+    else if (type === 'tmpfs') addTmpfsMount(draft, mount, placement);
     else {
       const subPath = mount.get('image').get('subpath').text();
       attach(
@@ -170,18 +175,9 @@ export function addMounts(draft: Draft, directories: ProjectDirectories, drafts:
       );
     }
   }
-  for (const item of service.get('tmpfs').items()) {
-    const [mountPath = '', text] = item.required().split(':');
-    const options = text?.split(',') ?? [];
-    const others = options.filter((one) => !/^(size=|r[ow]$|exec$|mode=1777$)/.test(one));
-    if (others.length > 0) item.warn(`${others.join(',')} has no effect`);
-    attach(draft, memory(bytesOf(optionIn(options, 'size') ?? '')), {
-      mountPath,
-      ...(options.includes('ro') && { readOnly: true }),
-    });
-  }
+  for (const item of service.get('tmpfs').items()) addTmpfs(draft, item);
   const shared = service.get('shm_size').bytes();
-  if (shared) attach(draft, memory(shared), { mountPath: '/dev/shm' });
+  if (shared) attachTmpfs(draft, shared, { mountPath: '/dev/shm' });
   for (const section of ['secrets', 'configs'] as const)
     for (const item of service.get(section).items()) grant(draft, section, item);
   for (const [mount, placement] of binds) addInnerVolumes(draft, mount, directories, placement);

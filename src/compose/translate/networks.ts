@@ -5,6 +5,7 @@ import { dns1123Label, dns1123Subdomain } from '../../api/names.js';
 import { quote } from '../problems.js';
 import { present, type Context, type Draft } from './draft.js';
 import type { Field } from './field.js';
+import type { Membership } from './membership.js';
 import { hasDirectNames } from './service-options.js';
 
 /** The names that other services give to each service with `links`. */
@@ -19,8 +20,24 @@ export function linkedNames({ root }: Context): Map<string, [string, Field][]> {
   return names;
 }
 
+const isAlone = ({ context: { root, project } }: Draft, { networks }: Membership) =>
+  root.get('services').entries().length + project.disabled.size === 1 && !networks.some(({ isShared }) => isShared);
+
+/** A resolver asks its servers in turn, so only a service that needs no name of the cluster can have its own. */
+function nameServersOf({ service, pod }: Draft, needsNoNames: boolean): string[] {
+  const field = service.get('dns');
+  const servers = field.texts();
+  if (servers.length === 0) return servers;
+  if (needsNoNames) {
+    pod.dnsPolicy = 'None';
+    return servers.slice(0, 3);
+  }
+  field.warn("the cluster's DNS, which forwards to the machine's resolver, is asked before these servers", 'exposure');
+  return servers.slice(0, 2);
+}
+
 /** Sets how the pod resolves names, and returns those that it has besides the name of its Service. */
-export function addNames(draft: Draft, linked: readonly [string, Field][]): string[] {
+export function addNames(draft: Draft, linked: readonly [string, Field][], membership: Membership): string[] {
   const { service, pod } = draft;
   const aliasFields = service
     .get('networks')
@@ -58,10 +75,8 @@ export function addNames(draft: Draft, linked: readonly [string, Field][]): stri
       else item.warn(`has no effect: ${quote(host)} is not a host name`);
       return [];
     });
-  if (service.get('dns').isSet)
-    service.get('dns').warn("these servers are asked only when the cluster's DNS does not answer");
   const dnsConfig = present({
-    nameservers: service.get('dns').texts().slice(0, 2),
+    nameservers: nameServersOf(draft, pod.hostNetwork === true || (isAlone(draft, membership) && !findsReplicas)),
     searches: service
       .get('dns_search')
       .texts()

@@ -50,6 +50,13 @@ export function noteFileOwners(draft: Draft, volume: string, directory: string, 
     if (owner !== undefined) draft.fileOwners.set(`${volume}/${path}`, owner);
 }
 
+/** A private secret or config belongs to the service's user. If that is root or a name, it keeps its `owner`. */
+export function noteGrantOwner(draft: Draft, path: string, owner: string | undefined): void {
+  const { runAsUser, runAsGroup = 0 } = draft.container.securityContext ?? {};
+  const user = runAsUser ? `${runAsUser}:${runAsGroup}` : (userOf(draft).numeric ?? owner);
+  if (user !== undefined) draft.fileOwners.set(path, user);
+}
+
 /** The service must be able to write to the files in a claim, so they are its user's, or else their directory's. */
 export function noteMergedOwners(
   draft: Draft,

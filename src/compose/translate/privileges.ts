@@ -9,6 +9,7 @@ import {
   MAX_IMAGE_GROUPS,
   mayHaveDevice,
   mayHaveUlimit,
+  PIDS_LIMIT,
   signalNumberOf,
   STOP_SIGNAL,
   ULIMIT_NAMES,
@@ -92,7 +93,10 @@ export function addPrivileges(draft: Draft): void {
   if (runtime && runtime !== 'runc') pod.runtimeClassName = runtime;
 }
 
-/** `stop_signal` and `ulimits`. After the capabilities. */
+/** Docker takes 0 and -1 for no limit. */
+const limitIn = (field: Field) => (field.text() === '-1' ? undefined : field.integer() || undefined);
+
+/** `stop_signal`, `pids_limit` and `ulimits`. After the capabilities. */
 export function addProcessSettings(draft: Draft): void {
   const { service, container } = draft;
   const signal = service.get('stop_signal').text();
@@ -100,6 +104,10 @@ export function addProcessSettings(draft: Draft): void {
     if (!signalNumberOf(signal)) throw service.get('stop_signal').error(`${quote(signal)} is not a signal`);
     draft.podAnnotations[STOP_SIGNAL] = signal;
   }
+  const [pids] = [service.get('deploy').get('resources').get('limits').get('pids'), service.get('pids_limit')]
+    .map(limitIn)
+    .filter(Boolean);
+  if (pids) draft.podAnnotations[PIDS_LIMIT] = String(pids);
   for (const [name, limit] of service.get('ulimits').entries()) {
     if (!ULIMIT_NAMES.includes(name)) throw limit.error(`it is not one of ${ULIMIT_NAMES.join(', ')}`);
     const [soft = -1, hard = -1] = (limit.isMapping ? [limit.get('soft'), limit.get('hard')] : [limit, limit]).map(
@@ -188,8 +196,10 @@ export function addResources(draft: Draft): void {
       .map((one) => one.bytes())
       .filter(Boolean)
       .map((bytes = 0) => sizeText(bytes))[0];
+  const [quota, period = 100_000] = [service.get('cpu_quota'), service.get('cpu_period')].map(limitIn);
+  const byQuota = quota === undefined ? undefined : `${Math.ceil((quota * 1000) / period)}m`;
   const limited = present({
-    cpu: cpu(resources.get('limits').get('cpus'), service.get('cpus')),
+    cpu: cpu(resources.get('limits').get('cpus'), service.get('cpus')) ?? byQuota,
     memory: memory(resources.get('limits').get('memory'), service.get('mem_limit')),
   });
   // A limit reserves nothing in Docker; in Kubernetes it would without a request.

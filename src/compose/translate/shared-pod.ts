@@ -9,6 +9,7 @@ import {
   FILLED_VOLUMES,
   NODE_ALIASES,
   PER_CONTAINER,
+  TMPFS_OPTIONS,
 } from '../../api/skein/docker-annotations.js';
 import { MERGED_VOLUMES } from '../../api/skein/merged-files.js';
 import type { Dependency } from './dependencies.js';
@@ -51,6 +52,7 @@ function absorb(host: Draft, guest: Draft): void {
     FILLED_VOLUMES,
     COPIED_VOLUMES,
     MERGED_VOLUMES,
+    TMPFS_OPTIONS,
     DNS_ALIASES,
     NODE_ALIASES,
     BACKUP_ANNOTATION.hostPaths,

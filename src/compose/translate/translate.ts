@@ -184,7 +184,7 @@ function draftAll(context: Context, dependencies: Dependencies, builds: readonly
     const membership = membershipOf(draft);
     discovery.warnIfUnserved(service, hasNeighbours(membership, context));
     draft.isExclusive = draft.pod.hostNetwork === true;
-    const aliases = addNames(draft, linked.get(key) ?? []);
+    const aliases = addNames(draft, linked.get(key) ?? [], membership);
     const reach = addPorts(draft, aliases, discovery, membership);
     for (const add of [addProgram, addEnvironment, addPrivileges, addProcessSettings, addResources, addConstraints])
       add(draft);

@@ -4,7 +4,9 @@ import {
   IMAGE_GROUPS,
   isGroupName,
   MAX_IMAGE_GROUPS,
+  MAX_PIDS_LIMIT,
   mayHaveUlimit,
+  PIDS_LIMIT,
   signalNumberOf,
   STOP_SIGNAL,
   ULIMIT_NAMES,
@@ -35,16 +37,24 @@ function groupNamesOf({ metadata, spec }: Pod, { name }: Container): string[] | 
   throw new ContainerConfigError(`${IMAGE_GROUPS}: ${JSON.stringify(wrong.slice(0, 60))} is not a group's name`);
 }
 
+function pidsLimitOf({ metadata }: Pod, { name }: Container): number | undefined {
+  const text = containerAnnotation(metadata, PIDS_LIMIT, name);
+  if (text === undefined) return undefined;
+  if (/^[1-9]\d{0,9}$/.test(text)) return Math.min(Number(text), MAX_PIDS_LIMIT);
+  throw new ContainerConfigError(`${PIDS_LIMIT}: ${JSON.stringify(text.slice(0, 60))} is not a number above 0`);
+}
+
 /** Throws {@link ContainerConfigError}. */
 export function processSettings(
   pod: Pod,
   spec: Container,
-): Pick<ContainerConfig, 'stopSignal' | 'ulimits' | 'groupNames' | 'unsetEnv'> {
+): Pick<ContainerConfig, 'stopSignal' | 'ulimits' | 'pidsLimit' | 'groupNames' | 'unsetEnv'> {
   const [signal, limits] = [STOP_SIGNAL, ULIMITS].map((key) => containerAnnotation(pod.metadata, key, spec.name));
   const stopSignal = signal === undefined ? undefined : signalNumberOf(signal);
   if (signal !== undefined && stopSignal === undefined)
     throw new ContainerConfigError(`${STOP_SIGNAL}: ${JSON.stringify(signal.slice(0, 60))} is not a signal`);
   const ulimits = limits?.split(',', ULIMIT_NAMES.length).map((text) => ulimitOf(text, spec));
+  const pidsLimit = pidsLimitOf(pod, spec);
   const groupNames = groupNamesOf(pod, spec);
   const unsetEnv = containerAnnotation(pod.metadata, UNSET_VARIABLES, spec.name)
     ?.split(',')
@@ -54,5 +64,6 @@ export function processSettings(
     ...(groupNames && { groupNames }),
     ...(stopSignal === undefined ? {} : { stopSignal }),
     ...(ulimits && { ulimits }),
+    ...(pidsLimit === undefined ? {} : { pidsLimit }),
   };
 }

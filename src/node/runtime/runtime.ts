@@ -171,6 +171,8 @@ export interface ContainerConfig {
   /** The number of the stop signal, overriding the image's. Docker and containerd only, as are `ulimits`. */
   readonly stopSignal?: number;
   readonly ulimits?: readonly Ulimit[];
+  /** Processes and threads. A runtime that cannot limit them refuses the container. */
+  readonly pidsLimit?: number;
   readonly devices?: DeviceGrants | undefined;
   /** The handler of the container's sandbox. */
   readonly handler?: string | undefined;

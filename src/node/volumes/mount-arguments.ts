@@ -3,6 +3,7 @@
  * stored objects may be invalid. Pure.
  */
 import { isIP } from 'node:net';
+import { isTmpfsOption } from '../../api/skein/docker-annotations.js';
 import { VolumeError } from './volume-error.js';
 
 /** One option that stays one option in a comma-separated list, and does not change what kind of mount is made. */
@@ -55,6 +56,14 @@ export const TMPFS_SOURCE = 'tmpfs' as MountSource;
 /** The size of a tmpfs. None for zero or less, which Kubernetes takes as no limit and the kernel as all memory. */
 export function tmpfsSize(bytes: number): MountOption[] {
   return bytes > 0 ? [`size=${Math.min(Math.ceil(bytes), Number.MAX_SAFE_INTEGER)}` as MountOption] : [];
+}
+
+/** The options of one volume among `entries`, which are `VOLUME:OPTION`. */
+export function tmpfsOptions(entries: readonly string[], volume: string): MountOption[] {
+  const own = entries.filter((one) => one.startsWith(`${volume}:`)).map((one) => one.slice(volume.length + 1));
+  const wrong = own.find((one) => !isTmpfsOption(one));
+  if (wrong !== undefined) throw new VolumeError(`invalid tmpfs option ${shown(wrong)}`);
+  return [...new Set(own)] as MountOption[];
 }
 
 export function mountArguments(

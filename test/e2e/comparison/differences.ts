@@ -20,9 +20,8 @@ export const DIFFERENCES: readonly Difference[] = [
   },
   {
     title: 'a `tmpfs`',
-    facts:
-      / (mount\.\/(dev\/shm|data\/(memory|scratch)): rw noexec (.*) -> rw \4|crash store file\.\/data\/(memory|scratch)(\/by-store: none -> .*|: 755 0:0 -> 1777 0:0))$/,
-    warning: /a tmpfs keeps its files when the container is restarted, and programs can be run from it/,
+    facts: / crash store file\.\/data\/(memory|scratch)(\/by-store: none -> .*|: 755 0:0 -> 1777 0:0)$/,
+    warning: /a tmpfs keeps its files when the container is restarted/,
   },
   {
     title: 'anonymous volumes, after `down`',
@@ -99,7 +98,7 @@ export const DIFFERENCES: readonly Difference[] = [
   {
     title: 'keys without effect',
     facts:
-      /^tuning up \w+ (cgroup\.(pids\.max|cpu\.(cfs_quota_us|max))|Cpus_allowed_list|hostname|file\.\/(data\/memory|etc\/app\/inline|run\/secrets\/key)): |^tuning up guest init: yes -> no$/,
+      /^tuning up \w+ (Cpus_allowed_list|hostname|file\.\/(etc\/app\/inline|run\/secrets\/key)): |^tuning up guest init: yes -> no$/,
     warning: /has no effect: Kubernetes has no such setting/,
   },
 ];

@@ -125,7 +125,8 @@ export function skeinEngine(cluster: Cluster, ...upFlags: string[]): Engine {
       await (await cluster.api(1)).call('POST', `/api/v1/namespaces/${name}/persistentvolumeclaims`, FOREIGN_CLAIM);
     },
     type,
-    up: (place) => skein(place, 'up', ...upFlags),
+    // Some projects have keys that stop `up`, such as `dns` beside other services.
+    up: (place) => skein(place, 'up', '--accept', ...upFlags),
     down: async (place, ...flags) => void (await skein(place, 'down', ...flags)),
     async instances(name) {
       const path = `/api/v1/namespaces/${name}/pods?labelSelector=compose.skein.dev/service`;

@@ -17,7 +17,7 @@ import { COMPARISON, copyProject, PROJECTS, UNRUNNABLE, variablesOf } from '../.
 
 const ROOT = join(COMPARISON, '../../..');
 /** These numbers may only go down. */
-const MOST = { differences: 16, excusedKinds: 65, excusedFacts: 246, keysNotRun: 35 };
+const MOST = { differences: 16, excusedKinds: 58, excusedFacts: 222, keysNotRun: 35 };
 /** The reader resolves these before the translation. */
 const KEYS_OF_READER = [
   'include',

@@ -258,7 +258,8 @@ export function limitsOf({ cpuShares, cpuQuotaUs, cpuPeriodUs, memoryLimitBytes 
   };
 }
 
-function resourcesOf({ resources, privileged }: ContainerConfig, devices: readonly Device[], host: Host): object {
+function resourcesOf(config: ContainerConfig, devices: readonly Device[], host: Host): object {
+  const { resources, privileged, pidsLimit } = config;
   return {
     devices: [
       { allow: privileged, access: 'rwm' },
@@ -271,6 +272,7 @@ function resourcesOf({ resources, privileged }: ContainerConfig, devices: readon
       })),
     ],
     ...limitsOf(resources, host),
+    ...(pidsLimit === undefined ? {} : { pids: { limit: pidsLimit } }),
     // When one process is killed for lack of memory, the whole container is.
     ...(host.cgroupV2 && host.memoryCgroup ? { unified: { 'memory.oom.group': '1' } } : {}),
   };

@@ -189,6 +189,8 @@ export class CriRuntime implements R.Runtime {
 
   async createContainer(config: R.ContainerConfig, warn?: R.Warn): Promise<string> {
     const { machine } = this.need();
+    if (config.pidsLimit !== undefined)
+      throw new RuntimeError('ERR_RUNTIME', 'a CRI runtime cannot limit the processes of a container');
     if (config.stopSignal ?? config.ulimits) warn?.('A CRI runtime cannot set a stop signal or ulimits');
     if (config.groupNames) warn?.('A CRI runtime cannot add groups by name; give their numbers');
     const sandbox = await this.inventory.needSandbox(config.sandboxId);

@@ -208,6 +208,7 @@ export function containerSpecification(
       ...('id' in place && place.cgroupParent ? { CgroupParent: place.cgroupParent } : groupOf(setting)),
       OomScoreAdj: Math.max(resources.oomScoreAdj, setting.lowestOomScore),
       ...(ulimits.length > 0 ? { Ulimits: ulimits } : {}),
+      ...(config.pidsLimit === undefined ? {} : { PidsLimit: config.pidsLimit }),
       Privileged: config.privileged,
       ...cgroupNamespace(config, setting.features),
       ReadonlyRootfs: config.readOnlyRootfs,

@@ -12,7 +12,7 @@ import { errorText } from '../../../base/log.js';
 import { runOrThrow } from '../../../platform/host/command.js';
 import { launchedCommand } from '../../../platform/host/launcher.js';
 import type { Stored } from '../../../api/object.js';
-import { annotatedList, COPIED_VOLUMES } from '../../../api/skein/docker-annotations.js';
+import { annotatedList, COPIED_VOLUMES, TMPFS_OPTIONS } from '../../../api/skein/docker-annotations.js';
 import { MERGE_REFUSED, mergesOf, type Merge } from '../../../api/skein/merged-files.js';
 import { parseQuantity } from '../../../api/quantity.js';
 import type { Pod, Volume } from '../../../api/types/core-v1.js';
@@ -23,7 +23,7 @@ import { hostPath } from './host-path.js';
 import type { KubeletView } from './kubelet-view.js';
 import type { ObjectSource } from './object-source.js';
 import { payloadOf } from './payloads.js';
-import { mountArguments, TMPFS_SOURCE, tmpfsSize } from '../mount-arguments.js';
+import { mountArguments, TMPFS_SOURCE, tmpfsOptions, tmpfsSize, type MountOption } from '../mount-arguments.js';
 import { isMountPoint, removeTree, unmountBelow } from '../../../platform/host/mounts.js';
 import { pathSegment, relativeSegments } from '../safe-paths.js';
 import type { TokenSource } from './service-account-tokens.js';
@@ -296,7 +296,8 @@ export class PodVolumes implements PodFiles {
     }
     const group = pod.spec?.securityContext?.fsGroup;
     if (volume.emptyDir) {
-      await this.emptyDirectory(path, volume.emptyDir, group);
+      const options = tmpfsOptions(annotatedList(pod.metadata, TMPFS_OPTIONS), name);
+      await this.emptyDirectory(path, volume.emptyDir, group, options);
       return { path, readOnly: false, kubeletPath: `kubernetes.io~${PLUGIN.emptyDir}/${name}` };
     }
     const { objects, tokens } = this.deps;
@@ -322,13 +323,15 @@ export class PodVolumes implements PodFiles {
     path: string,
     { medium = '', sizeLimit }: NonNullable<Volume['emptyDir']>,
     group: number | undefined,
+    options: readonly MountOption[],
   ): Promise<void> {
     if (medium !== '' && medium !== 'Memory') throw new VolumeError(`unknown storage medium "${medium}"`);
     let isNew = !(await lstat(path).catch(unlessMissing));
     await mkdir(path, { recursive: true });
     if (medium === 'Memory' && this.options.tmpfs && !(await isMountPoint(path))) {
       const size = sizeLimit === undefined ? [] : tmpfsSize(parseQuantity(sizeLimit).value);
-      await runOrThrow(launchedCommand, 'mount', mountArguments('tmpfs', size, TMPFS_SOURCE, path));
+      await runOrThrow(launchedCommand, 'mount', mountArguments('tmpfs', [...size, ...options], TMPFS_SOURCE, path));
+      if (options.some((one) => one.startsWith('mode='))) return;
       // This also applies after a reboot, when the directory already existed.
       isNew = true;
     }

@@ -1,4 +1,4 @@
-# Keys that have no effect in skein, and a device.
+# Limits, keys that have no effect in skein, and a device.
 name: tuning
 services:
   tuned:
