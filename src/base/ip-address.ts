@@ -62,6 +62,9 @@ export function inNetwork(address: IpAddress, network: IpNetwork): boolean {
   return six !== undefined && contains6(six, parseIp6(address) ?? -1n);
 }
 
+/** RFC 1918 and RFC 4193. */
+export const PRIVATE_NETWORKS = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', 'fc00::/7'].map(requireNetwork);
+
 export const isSubnet = (part: IpNetwork, whole: IpNetwork): boolean =>
   prefixLength(part) >= prefixLength(whole) && inNetwork(firstAddress(part), whole);
 

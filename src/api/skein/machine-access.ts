@@ -19,6 +19,7 @@ export interface AllowedPath {
 export interface MachineAccess {
   readonly paths: readonly AllowedPath[];
   readonly ports: ReadonlySet<number>;
+  readonly addresses?: readonly string[];
 }
 
 const READ_ONLY = ':ro';
@@ -33,6 +34,7 @@ export const allowedPathText = ({ path, isReadOnly }: AllowedPath): string => (i
 export const machineAccessOf = (namespace: Parameters<typeof annotatedList>[0] = {}): MachineAccess => ({
   paths: annotatedList(namespace, ALLOWED_PATHS).map(allowedPathIn),
   ports: new Set(annotatedList(namespace, ALLOWED_PORTS).map(Number)),
+  addresses: annotatedList(namespace, ALLOWED_ADDRESSES),
 });
 
 /**

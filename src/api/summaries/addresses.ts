@@ -2,6 +2,7 @@
 import { groupBy } from '../../base/group-by.js';
 import { keyOf } from '../object.js';
 import { isReady } from '../readiness.js';
+import { scopeNamesOf } from '../skein/port-scope.js';
 import type { Node, Pod, Service, ServicePort } from '../types/core-v1.js';
 import type { Ingress } from '../types/networking-v1.js';
 import { gatewayRoutes, type GatewaySources } from './gateway-routes.js';
@@ -63,13 +64,21 @@ export function addressFinder(
   gateways: GatewaySources = {},
 ): (service: Service) => string[] {
   const routes = groupBy([...ingresses.flatMap(routesOf), ...gatewayRoutes(gateways)], ({ service }) => service);
-  const ofNodes = nodes.filter(isReady).flatMap(({ status }) => status?.addresses ?? []);
-  const node = ofNodes.find(({ type }) => type === 'ExternalIP') ?? ofNodes.find(({ type }) => type === 'InternalIP');
+  const ready = nodes.filter(isReady);
+  const addressAmong = (some: readonly Node[]) => {
+    const all = some.flatMap(({ status }) => status?.addresses ?? []);
+    return (all.find(({ type }) => type === 'ExternalIP') ?? all.find(({ type }) => type === 'InternalIP'))?.address;
+  };
+  const ofAnyNode = addressAmong(ready) ?? '*';
   return (service) => {
+    const scope = scopeNamesOf(service);
+    const node = scope
+      ? (addressAmong(ready.filter(({ metadata }) => scope.includes(metadata.name ?? ''))) ?? scope[0])
+      : ofAnyNode;
     const host = hostOf(service) ?? service.spec?.externalIPs?.[0];
     const published = (service.spec?.ports ?? []).flatMap((port) => {
       if (host !== undefined) return [addressAt(host, port.port, port)];
-      return port.nodePort ? [addressAt(node?.address ?? '*', port.nodePort, port)] : [];
+      return port.nodePort && node ? [addressAt(node, port.nodePort, port)] : [];
     });
     return [...(routes.get(keyOf(service)) ?? []).map(({ url }) => url), ...published];
   };

@@ -1,9 +1,9 @@
-/** Keeps the link annotations and the zone label of this node as {@link planLan} decides. */
+/** Keeps this node's link annotations and zone label as {@link planLan} and {@link planNetwork} decide. */
 import { networkInterfaces } from 'node:os';
 import type { Cancel } from '../../base/clock.js';
 import { firstAddress, inNetwork, parseNetwork, specialRangeOf, type IpNetwork } from '../../base/ip-address.js';
 import type { Service } from '../../base/lifecycle.js';
-import { MAX_LAN_NETWORKS } from '../../api/skein/node-lans.js';
+import { MAX_LAN_NETWORKS, NETWORK_ANNOTATION, networkOf } from '../../api/skein/node-lans.js';
 import { NODES } from '../../api/resource.js';
 import type { Node } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
@@ -11,7 +11,7 @@ import { Controller, type ControllerDeps, type ReconcileResult } from '../../cli
 import type { Informer } from '../../client/informer.js';
 import type { PathView } from '../../node/network/paths/status.js';
 import { internalIp } from '../../node/network/peers.js';
-import { planLan, type LanFacts } from './lan-plan.js';
+import { planLan, planNetwork, type LanFacts } from './lan-plan.js';
 import type { NodeAddresses } from './node-addresses.js';
 
 export interface LanLabelerDeps extends ControllerDeps {
@@ -71,7 +71,14 @@ export class LanLabeler implements Service {
 
   private async reconcile(): Promise<ReconcileResult> {
     const self = this.deps.nodes.get('', this.nodeName);
-    const patch = self && planLan(this.facts(self));
+    const facts = self && this.facts(self);
+    const network = facts && planNetwork(facts);
+    if (self && network !== networkOf(self)) {
+      const metadata = { annotations: { [NETWORK_ANNOTATION]: network } };
+      await this.deps.client.patch(NODES, '', this.nodeName, 'merge', { metadata });
+      return { requeueAfterMs: GATHER_MS };
+    }
+    const patch = facts && planLan(facts);
     if (!self || !patch) {
       this.pending = undefined;
       return { requeueAfterMs: RESYNC_MS };

@@ -4,16 +4,18 @@
  * A cluster on a single link gets neither: one zone for all nodes would tell nothing, and would make anti-affinity by
  * zone unsatisfiable. A link is named after its oldest node and keeps that name when the node leaves.
  */
-import { ipFamilyOf, type IpNetwork } from '../../base/ip-address.js';
+import { inNetwork, ipFamilyOf, parseAddress, type IpNetwork } from '../../base/ip-address.js';
 import { compareText } from '../../base/text-order.js';
 import {
   LAN_ANNOTATION,
   LAN_NETWORKS_ANNOTATION,
   lanNetworksOf,
   lanOf,
+  networkOf,
   ZONE_LABEL,
   zoneOf,
 } from '../../api/skein/node-lans.js';
+import { internalIps } from '../../api/cloud-nodes.js';
 import type { Node } from '../../api/types/core-v1.js';
 
 export interface LanFacts {
@@ -59,4 +61,19 @@ export function planLan({ self, networks, neighbours, distant }: LanFacts): LanP
   const annotations = { [LAN_ANNOTATION]: link, [LAN_NETWORKS_ANNOTATION]: networks.join(',') };
   const isCurrent = Object.entries(annotations).every(([key, value]) => self.metadata.annotations?.[key] === value);
   return isCurrent && zoneOf(self) === zone ? undefined : { annotations, labels: { [ZONE_LABEL]: zone } };
+}
+
+/**
+ * The value of this node's network annotation. The oldest neighbour passes on its ID, which stays while neighbours are
+ * down. A machine that moves keeps its ID too, but no longer has the same network after it.
+ */
+export function planNetwork({ self, networks, neighbours }: LanFacts): string | undefined {
+  const own = parseAddress(internalIps(self)[0]);
+  const network =
+    networks.find((one) => own && inNetwork(own, one)) ?? networks.find((one) => ipFamilyOf(one) === 'IPv4');
+  // An interface that is down has no network.
+  if (network === undefined) return networkOf(self);
+  const values = [self, ...neighbours].toSorted((a, b) => compareText(ageOf(a), ageOf(b))).map(networkOf);
+  const [id] = (values.find(Boolean) ?? self.metadata.uid ?? '').split(' ', 1);
+  return `${id} ${network}`;
 }

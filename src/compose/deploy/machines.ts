@@ -2,9 +2,10 @@
  * The machines that a project's services may be tied to, and the record of those ties. `down` leaves the record, as it
  * leaves the data.
  */
-import { networkInterfaces } from 'node:os';
+import { hostname, networkInterfaces } from 'node:os';
 import type { Stored } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
+import { hasPublicAddress } from '../../api/skein/node-lans.js';
 import type { ConfigMap, Node, Pod, PodSpec } from '../../api/types/core-v1.js';
 import { isRecord } from '../../base/is-record.js';
 import { sameJson } from '../../base/same-json.js';
@@ -28,23 +29,35 @@ const isTexts = (value: unknown) => Array.isArray(value) && value.every((one) =>
 const isHome = (value: unknown): value is Home =>
   isRecord(value) && typeof value['service'] === 'string' && isTexts(value['paths']) && isTexts(value['nodes']);
 
-/** Usable nodes first. Among them this machine, whose paths and ports the file means; then the oldest. */
-export function byPreference(nodes: readonly Stored<Node>[], ownAddresses: readonly string[]): Stored<Node>[] {
-  const rankOf = (node: Node) => {
-    const isTainted = node.spec?.taints?.some(({ effect }) => effect !== 'PreferNoSchedule');
-    const isUsable = isReady(node) && !node.spec?.unschedulable && !isTainted;
-    const isOwn = node.status?.addresses?.some(({ address }) => ownAddresses.includes(address));
-    return `${isUsable ? 0 : 1} ${isOwn ? 0 : 1} ${node.metadata.creationTimestamp} ${node.metadata.name}`;
-  };
+const isUsable = (node: Node) =>
+  isReady(node) && !node.spec?.unschedulable && !node.spec?.taints?.some(({ effect }) => effect !== 'PreferNoSchedule');
+
+/** Machines at two sites can have the same address, and then the host name decides. */
+export function ownNodeIn(nodes: readonly Stored<Node>[], addresses: readonly string[], hostName: string) {
+  const has = ({ status }: Node, wanted: readonly string[]) =>
+    status?.addresses?.some(({ address }) => wanted.includes(address));
+  const candidates = nodes.filter((node) => has(node, addresses));
+  return candidates.find((node) => node.metadata.name === hostName || has(node, [hostName])) ?? candidates[0];
+}
+
+/**
+ * Usable nodes first. Among them this machine, whose paths and ports the file means; then those without a public
+ * address; then the oldest.
+ */
+export function byPreference(nodes: readonly Stored<Node>[], own: Node | undefined): Stored<Node>[] {
+  const rankOf = (node: Node) =>
+    [!isUsable(node), node !== own, hasPublicAddress(node), node.metadata.creationTimestamp, node.metadata.name].join();
   return nodes.toSorted((a, b) => compareText(rankOf(a), rankOf(b)));
 }
 
 export async function readMachines(client: ProjectClient): Promise<Machines> {
   const [nodes, pods, record] = await Promise.all([client.nodes(), client.pods(), client.find(recordOf(client))]);
   const homes = parseNote((record as ConfigMap | undefined)?.data?.['homes']);
-  const own = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
+  const addresses = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
+  const node = nodes && ownNodeIn(nodes, addresses, hostname().toLowerCase());
   return {
-    nodes: nodes && byPreference(nodes, own),
+    nodes: nodes && byPreference(nodes, node),
+    own: node && { node, addresses },
     pods,
     homes: Array.isArray(homes) ? homes.filter(isHome) : [],
     record,

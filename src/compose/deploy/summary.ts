@@ -1,5 +1,6 @@
 /** What `up` prints about a running project: its addresses and volumes. */
 import { LOCALHOST_PORTS } from '../../api/skein/docker-annotations.js';
+import { scopeNamesOf } from '../../api/skein/port-scope.js';
 import type { KubeObject } from '../../api/object.js';
 import { ASYNC_CLASS, MAX_LOSS_ANNOTATION } from '../../api/storage/max-loss.js';
 import type { PersistentVolumeClaim, Pod, Service } from '../../api/types/core-v1.js';
@@ -12,15 +13,20 @@ import { claimText, containersOf, serviceOf } from './changes.js';
 import type { Observed } from './observe.js';
 import { isClaim } from './project-client.js';
 
-function publishedAt({ metadata, spec, status }: Service, pods: readonly Pod[]): string[] {
+function publishedAt(service: Service, pods: readonly Pod[]): string[] {
+  const { metadata, spec, status } = service;
   const ips = [...(spec?.externalIPs ?? []), ...(status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => ip ?? [])];
   if (spec?.type === 'ClusterIP' && ips.length === 0) return [];
   const ports = spec?.ports?.map(({ nodePort, port, protocol }) => `${nodePort ?? port}/${protocol}`).join(', ');
-  const hosts = [...new Set(pods.flatMap((pod) => pod.status?.hostIPs?.map(({ ip }) => ip) ?? []))];
+  const scope = scopeNamesOf(service);
+  const near = pods.filter((pod) => scope?.includes(pod.spec?.nodeName ?? '') ?? true);
+  const hosts = [...new Set(near.flatMap((pod) => pod.status?.hostIPs?.map(({ ip }) => ip) ?? []))];
   const isOnAll = spec?.type === 'NodePort';
   const direct = isOnAll ? hosts : ips.filter((ip) => hosts.includes(ip));
-  const others = isOnAll ? ['the other nodes'] : ips.filter((ip) => !hosts.includes(ip));
-  if (direct.length === 0) return [`${ports} at ${isOnAll ? 'every node' : ips.join(', ') || 'no address yet'}`];
+  const otherNodes = scope?.filter((name) => !near.some((pod) => pod.spec?.nodeName === name)) ?? ['the other nodes'];
+  const others = isOnAll ? otherNodes : ips.filter((ip) => !hosts.includes(ip));
+  if (direct.length === 0)
+    return [`${ports} at ${(isOnAll ? (scope ?? ['every node']) : ips).join(', ') || 'no address yet'}`];
   const isForwarded = others.length > 0 && spec?.externalTrafficPolicy !== 'Local';
   const more = isForwarded ? `; also at ${others.join(', ')}, where the service does not see the client's address` : '';
   // Only a machine knows its Ingress ports; these are the defaults.

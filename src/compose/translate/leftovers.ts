@@ -38,7 +38,12 @@ export const WITHOUT_EFFECT: readonly (readonly [why: string, prefix: string, ke
   ),
 ];
 
-function whyWithoutEffect({ path }: Field): string | undefined {
+/** The ports read one option of a network, which leaves the others over one by one. */
+const isNetworkOption = ({ path }: Field) => path.length === 4 && path[0] === 'networks' && path[2] === 'driver_opts';
+
+function whyWithoutEffect(field: Field): string | undefined {
+  if (isNetworkOption(field)) return TUNING;
+  const { path } = field;
   const matches = (prefix: string[]) =>
     prefix.length === path.length - 1 && prefix.every((part, i) => part === '*' || part === path[i]);
   return WITHOUT_EFFECT.find(
@@ -55,6 +60,7 @@ function isHarmless([option, value]: [string, Field]): boolean {
 /** Whether Docker would keep something private because of this key. */
 function protects(field: Field): boolean {
   const key = field.path.at(-1);
+  if (isNetworkOption(field)) return !isHarmless([String(key), field]);
   if (key === 'recursive') return field.text() === 'disabled' || field.text() === 'readonly';
   if (!field.isMapping) return false;
   if (key === 'storage_opt') return field.has('size');

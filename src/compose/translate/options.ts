@@ -27,6 +27,8 @@ export interface Home {
 export interface Machines {
   /** The best one for a new service first. Undefined for a user who may not list them. */
   readonly nodes: readonly Stored<Node>[] | undefined;
+  /** The machine on which the command runs, if it is one of these nodes, with all its addresses. */
+  readonly own?: { readonly node: Stored<Node>; readonly addresses: readonly string[] } | undefined;
   /** The project's pods. */
   readonly pods: readonly Stored<Pod>[];
   readonly homes: readonly Home[];

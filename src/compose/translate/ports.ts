@@ -1,7 +1,7 @@
 /** How a service is reached: by its names inside the project, at published ports, and under host names. */
-import { parseAddress } from '../../base/ip-address.js';
 import { isIP } from 'node:net';
 import { ALL_PORTS, DNS_ALIASES, LOCALHOST_PORTS, PUBLISHED_PORTS } from '../../api/skein/docker-annotations.js';
+import { PUBLIC_PORTS, PUBLISHED_FROM } from '../../api/skein/port-scope.js';
 import type { Service, ServiceSpec } from '../../api/types/core-v1.js';
 import type { Ingress } from '../../api/types/networking-v1.js';
 import { quote } from '../problems.js';
@@ -58,13 +58,29 @@ const distinct = <T extends Port>(ports: readonly T[]): T[] => [
 ];
 const isLoopback = (ip: string) => ip.startsWith('127.') || ip === '::1';
 
-function publishedOf(item: Field): Published {
+function addressIn(field: Field): string | undefined {
+  const ip = field.text() || undefined;
+  if (ip !== undefined && !isIP(ip)) throw field.error(`${quote(ip)} is not an IP address`);
+  return ip;
+}
+
+const HOST_BINDING = 'com.docker.network.bridge.host_binding_ipv4';
+
+/** The address of ports that name none. Docker takes it from one of the service's networks; here the narrowest wins. */
+function defaultAddressOf({ context }: Draft, { networks }: Membership): string {
+  const addresses = networks
+    .map(({ key }) => context.root.get('networks').get(key))
+    .filter((network) => network.has('driver_opts'))
+    .flatMap((network) => addressIn(network.get('driver_opts').get(HOST_BINDING)) ?? []);
+  return addresses.find(isLoopback) ?? addresses.find((ip) => ip !== '0.0.0.0' && ip !== '::') ?? '';
+}
+
+function publishedOf(item: Field, defaultAddress: string): Published {
   const protocol = PROTOCOLS[item.get('protocol').choice('tcp', 'udp', 'sctp') ?? 'tcp'];
   const target = { port: item.get('target').integer(1, 65_535) ?? Number(item.get('target').required()), protocol };
   const [port, another] = portRange(item.get('published').text() || '0', item.at, 0);
   if (another !== undefined) item.warn(`only the first port of the range, ${port}, is published`);
-  const ip = item.get('host_ip').text() ?? '';
-  if (ip !== '' && !isIP(ip)) throw item.get('host_ip').error(`${quote(ip)} is not an IP address`);
+  const ip = addressIn(item.get('host_ip')) ?? defaultAddress;
   const isOfHost = item.get('mode').choice('ingress', 'host') === 'host';
   // These two keys only describe the port.
   item.get('name').text();
@@ -149,19 +165,17 @@ function addService(draft: Draft, name: string, spec: ServiceSpec, annotations: 
   });
 }
 
-/** A machine may have further addresses that its Node does not list, so such a port is not refused. */
-function warnOfForeignAddresses({ context }: Draft, published: readonly Published[]): void {
-  const own = (context.options.machines?.nodes ?? []).flatMap(({ status }) => status?.addresses ?? []);
-  for (const { ip, item } of own.length > 0 ? published : [])
-    if (ip !== '' && own.every(({ address }) => parseAddress(address) !== parseAddress(ip)))
-      item.warn(
-        `no node is known by ${ip}; the service would get what all pods and nodes send to that port`,
-        'exposure',
-      );
+/** Where Docker would open the ports of a new Service. A deployed one keeps what it has, wherever `up` runs next. */
+function originOf({ context: { options } }: Draft, name: string): string | undefined {
+  const live = options.existing?.find(({ kind, metadata }) => kind === 'Service' && metadata.name === name);
+  if (live) return live.metadata.annotations?.[PUBLISHED_FROM];
+  const own = options.machines?.own?.node;
+  return own?.spec?.unschedulable ? undefined : own?.metadata.name;
 }
 
 /** One Service for each way of publishing. */
 function addPublished(draft: Draft, published: readonly Published[], checksClients: boolean): void {
+  const isPublic = draft.service.get('x-skein').get('public').flag() === true;
   const suffixOf = ({ ip, port }: Published) =>
     port === undefined ? 'node-ports' : ip === '' ? 'published' : objectName(`at-${ip}`).slice(0, 20);
   for (const suffix of new Set(published.map(suffixOf))) {
@@ -183,8 +197,15 @@ function addPublished(draft: Draft, published: readonly Published[], checksClien
     for (const { item, isOfHost } of group)
       if (isOfHost && !local.externalTrafficPolicy) item.warn('mode: host has no effect unless all ports have it');
     const named = ports.map((one) => ({ name: nameOf(one), ...one }));
-    const annotations = { [PUBLISHED_PORTS]: 'true', ...(suffix === 'published' && { [LOCALHOST_PORTS]: 'true' }) };
-    addService(draft, `${draft.name}-${suffix}`, { ...spec, ...local, ports: named }, annotations);
+    const name = `${draft.name}-${suffix}`;
+    const origin = originOf(draft, name);
+    const annotations = {
+      [PUBLISHED_PORTS]: 'true',
+      ...(suffix === 'published' && { [LOCALHOST_PORTS]: 'true' }),
+      ...(isPublic && { [PUBLIC_PORTS]: 'true' }),
+      ...(origin && { [PUBLISHED_FROM]: origin }),
+    };
+    addService(draft, name, { ...spec, ...local, ports: named }, annotations);
   }
 }
 
@@ -192,14 +213,16 @@ export function addPorts(
   draft: Draft,
   aliases: readonly string[],
   discovery: Discovery,
-  { isInternal }: Membership,
+  membership: Membership,
 ): Reach {
   const { service } = draft;
+  const { isInternal } = membership;
+  const defaultAddress = defaultAddressOf(draft, membership);
   const { isIsolated } = draft.context.exposure;
   const all = service
     .get('ports')
     .items()
-    .map((item) => publishedOf(item));
+    .map((item) => publishedOf(item, defaultAddress));
   const declared = all.map(({ target }) => target);
   for (const item of service.get('expose').items()) if (declared.length <= MAX_PORTS) declared.push(...exposedOf(item));
   if (declared.length > MAX_PORTS) throw service.error(`it has more than ${MAX_PORTS} ports`);
@@ -227,17 +250,10 @@ export function addPorts(
   const wanted = draft.pod.hostNetwork || isClosed ? [] : all;
   for (const one of wanted.filter(({ ip }) => isLoopback(ip))) addLoopback(draft, one);
   const published = wanted.filter(({ ip, port }) => !isLoopback(ip) && !discovery.isReplaced(draft.key, port));
-  warnOfForeignAddresses(draft, published);
-  // A forwarding node replaces the client's address with its own, which an allow list for the LAN would accept.
+  // A forwarding node replaces the client's address, which a proxy needs for its allow lists and logs.
   const checksClients =
     isProxy(service) && !discovery.isReplaced(draft.key, 80) && (isIsolated || socketMountsOf(service).length > 0);
   const nodes = draft.context.options.machines?.nodes?.length;
-  const forwarded = published.find(({ port, isOfHost }) => !isOfHost && (port === 80 || port === 443));
-  if (!checksClients && nodes !== undefined && nodes > 1)
-    forwarded?.item.warn(
-      'other nodes forward clients under their own address, which an allow list may accept; mode: host prevents that',
-      isProxy(service) ? 'exposure' : 'difference',
-    );
   if (checksClients && published.length > 0 && nodes !== 1)
     service
       .get('ports')

@@ -43,6 +43,7 @@ import { InformerSet } from './informer-set.js';
 import { jobController, type JobOptions } from './job/controller.js';
 import { orphanedJobPodsController } from './job/orphan-pods.js';
 import { loadBalancerController, type LoadBalancerOptions } from './loadbalancer/controller.js';
+import { portScopeController } from './loadbalancer/scope-controller.js';
 import { namespaceController, type NamespaceOptions } from './namespace/controller.js';
 import { nodeLifecycleController, type NodeLifecycleOptions } from './nodelifecycle/controller.js';
 import type { NodeLiveness } from './nodelifecycle/liveness.js';
@@ -224,6 +225,7 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
       ? routingControllers(deps, options)
       : [whileServedElsewhere(deps, (own) => routingControllers(own, options))]),
     ...(balancing ? [loadBalancerController(as('service-controller'), balancing)] : []),
+    portScopeController(deps),
     namespaceController(as('namespace-controller', collectingClient), {
       resources: () => options.deletableResources().filter(({ namespaced }) => namespaced),
       ...(options.emptyRemote ? { emptyRemote: options.emptyRemote } : {}),

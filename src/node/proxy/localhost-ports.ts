@@ -72,7 +72,8 @@ function choose(ports: readonly ServicePortState[], reserved: ReadonlySet<string
   const wanted = new Map<string, ServicePortState>();
   const refused: Unserved[] = [];
   for (const port of ports) {
-    if (port.protocol === 'SCTP' || port.loadBalancerIps.length === 0 || port.sourceRanges.length > 0) continue;
+    const hasAddress = port.loadBalancerIps.length > 0 || port.isElsewhere;
+    if (port.protocol === 'SCTP' || !hasAddress || port.sourceRanges.length > 0) continue;
     const name = portName(port.port, port.protocol);
     if (reserved.has(name)) refused.push(unserved(port, 'the port is reserved on nodes'));
     else if (wanted.has(name)) refused.push(unserved(port, 'another Service has it'));

@@ -73,6 +73,8 @@ export interface ServicePortState {
   readonly ownAgent?: EndpointState;
   /** The Service asks for this port at 127.0.0.1, and has an endpoint on this node. */
   readonly isOnLocalhost?: true;
+  /** The load balancer has addresses, but this node is outside the scope of its ports. */
+  readonly isElsewhere?: true;
 }
 
 export interface HostPortState {
@@ -98,6 +100,8 @@ export interface ProxyState {
   readonly services: readonly ServicePortState[];
   readonly hostPorts: readonly HostPortState[];
   readonly healthChecks?: readonly HealthCheck[];
+  /** The range of this node's pods, once it is known. */
+  readonly podRange?: IpNetwork | undefined;
 }
 
 export const ANY_PORT = 0;
@@ -358,6 +362,25 @@ export function atOwnAddress(port: ServicePortState, place: MappedAddress): Serv
   if (!current || !own || current === own) return port;
   const also = (ips: readonly IpAddress[]) => (ips.includes(current) && !ips.includes(own) ? [...ips, own] : ips);
   return { ...port, externalIps: also(port.externalIps), loadBalancerIps: also(port.loadBalancerIps) };
+}
+
+/**
+ * Leaves out this machine's addresses unless it `opens` the port. A machine at another site may have the same address
+ * as one that does. While the scope is undecided, only what names its addresses is served.
+ */
+export function withinScope(
+  port: ServicePortState,
+  opens: boolean | undefined,
+  isOwn: (ip: IpAddress) => boolean,
+): ServicePortState {
+  if (opens !== false) return opens ? port : { ...port, nodePort: 0 };
+  return {
+    ...port,
+    nodePort: 0,
+    externalIps: port.externalIps.filter((ip) => !isOwn(ip)),
+    loadBalancerIps: port.loadBalancerIps.filter((ip) => !isOwn(ip)),
+    ...(port.loadBalancerIps.length > 0 && { isElsewhere: true }),
+  };
 }
 
 /**

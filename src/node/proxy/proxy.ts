@@ -7,13 +7,14 @@ import { join } from 'node:path';
 import type { FaultReporter } from '../../api/problems/node-faults.js';
 import type { Command } from '../../platform/host/command.js';
 import type { Clock } from '../../base/clock.js';
-import { parseAddress, parseNetwork, type IpAddress } from '../../base/ip-address.js';
+import { isSubnet, parseAddress, parseNetwork, type IpAddress } from '../../base/ip-address.js';
 import { sameJson } from '../../base/same-json.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import { ENDPOINTSLICES, PODS, SERVICES } from '../../api/resource.js';
 import type { ClusterIpv6 } from '../../api/skein/cluster-ipv6.js';
+import { entryOf } from '../../api/skein/port-scope.js';
 import { keyOf } from '../../api/object.js';
 import type { Node, Pod, Service as KubeService } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
@@ -31,7 +32,7 @@ import type { PublishedPort } from '../firewall/policy.js';
 import { publishedPorts } from './published-ports.js';
 import { IptablesProxier } from './iptables-proxier.js';
 import type { LocalhostPorts } from './localhost-ports.js';
-import type { HealthCheck, Owner, MappedAddress } from './model.js';
+import type { HealthCheck, Owner, MappedAddress, ProxyState } from './model.js';
 import { reachableSlices, type EndpointHosts } from './host-endpoints.js';
 import { ProgrammingLatency } from './programming-latency.js';
 import type { Proxier } from './proxier.js';
@@ -225,6 +226,7 @@ class NodeProxy implements Proxy {
       pods: this.pods,
       zone,
       isOwn: (ip: IpAddress) => isAddressOf(deps.nodes?.get('', options.nodeName))(ip),
+      entry: deps.nodes && (() => entryOf(this.self ?? { metadata: {} })),
     };
     this.tracker = new StateTracker(sources, options.nodeName, 'IPv4', deps.place);
     this.tracker6 = new StateTracker(sources, options.nodeName, 'IPv6');
@@ -234,6 +236,10 @@ class NodeProxy implements Proxy {
       waitFor: [this.services, this.slices, this.pods, ...(deps.nodes ? [deps.nodes] : [])],
       reconcile: () => this.sync(),
     });
+  }
+
+  private get self(): Node | undefined {
+    return this.deps.nodes?.get('', this.options.nodeName);
   }
 
   async start(): Promise<void> {
@@ -270,6 +276,7 @@ class NodeProxy implements Proxy {
       onUpsert: (node, before) => {
         if (node.metadata.name !== this.options.nodeName || sameJson(placeOf(node), placeOf(before))) return;
         for (const one of this.services.list()) service(one);
+        wake();
       },
     });
     this.deps.nodes?.addHandler({
@@ -314,7 +321,7 @@ class NodeProxy implements Proxy {
 
   private async sync() {
     const { clock } = this.deps;
-    const { resyncIntervalMs = RESYNC_INTERVAL_MS } = this.options;
+    const { resyncIntervalMs = RESYNC_INTERVAL_MS, clusterCidr = DEFAULT_CLUSTER_CIDR } = this.options;
     const began = clock.monotonicMs();
     const due = this.fullDueMs;
     const { rulesLost, eventsMissed } = this;
@@ -330,11 +337,9 @@ class NodeProxy implements Proxy {
     const state6 =
       prefix === undefined ? undefined : await this.work.run(this.tracker6.steps(reserved, this.work.isQuarantined));
     const published = this.publishedIn(state6 ? [state, state6] : [state]);
-    const podRanges = [this.options.clusterCidr ?? DEFAULT_CLUSTER_CIDR, prefix].flatMap(
-      (one) => parseNetwork(one) ?? [],
-    );
+    const podRanges = [clusterCidr, prefix].flatMap((one) => parseNetwork(one) ?? []);
     await this.firewall?.prepare(published, podRanges, full);
-    await this.work.charging(state.suspect, () => this.proxier.sync(state, full));
+    await this.work.charging(state.suspect, () => this.proxier.sync(this.withPodRange(state, clusterCidr), full));
     observe();
     if (prefix !== undefined && state6) await this.syncIpv6(prefix, state6, full);
     this.firewall?.settle(published);
@@ -361,6 +366,12 @@ class NodeProxy implements Proxy {
     this.fullDueMs = full ? now + Math.max(resyncIntervalMs, 50 * (now - began)) : due;
     const nextMs = Math.min(this.fullDueMs - now, this.localhost?.retryInMs ?? Infinity);
     return { requeueAfterMs: this.work.nextPassInMs(Math.max(1, nextMs)) };
+  }
+
+  private withPodRange(state: ProxyState, clusterCidr: string): ProxyState {
+    const [{ podCIDR, podCIDRs = [] }, whole] = [this.self?.spec ?? {}, parseNetwork(clusterCidr)];
+    const ranges = [podCIDR, ...podCIDRs].flatMap((text) => parseNetwork(text) ?? []);
+    return { ...state, podRange: ranges.find((range) => whole && isSubnet(range, whole)) };
   }
 
   private publishedIn(states: readonly TrackedState[]): PublishedPort[] {
@@ -459,7 +470,9 @@ class NodeProxy implements Proxy {
     }));
     let problem: string | undefined;
     try {
-      await this.work.charging(state.suspect, () => proxier.sync(state, full || this.ipv6Problem !== undefined));
+      await this.work.charging(state.suspect, () =>
+        proxier.sync(this.withPodRange(state, prefix), full || this.ipv6Problem !== undefined),
+      );
     } catch (error) {
       problem = errorText(error);
     }
@@ -471,8 +484,9 @@ class NodeProxy implements Proxy {
   }
 }
 
-/** What the choice of endpoints takes from this node's Node. */
-const placeOf = (node: Node | undefined) => [zoneOf(node), node?.spec?.podCIDR, node?.status?.addresses];
+/** What the rules of Services take from this node's Node. */
+const placeOf = (node: Node | undefined) =>
+  node && [zoneOf(node), entryOf(node), node.spec?.podCIDR, node.spec?.podCIDRs, node.status?.addresses];
 
 const isEligible = (node: Node | undefined): boolean =>
   node?.metadata.deletionTimestamp === undefined && !node?.spec?.taints?.some(({ key }) => key === SCALE_DOWN_TAINT);

@@ -9,6 +9,7 @@ export function publishedPorts(state: ProxyState, loadBalancers: ReadonlySet<str
   for (const service of state.services) {
     const { port, nodePort, externalIps, loadBalancerIps } = service;
     const [owner, protocol] = [serviceKeyOfPort(service), service.protocol.toLowerCase()];
+    if (service.isElsewhere) continue;
     if (externalIps.length + loadBalancerIps.length > 0 || (port > 0 && loadBalancers.has(owner)))
       ports.push({ owner, protocol, port, addresses: [...externalIps, ...loadBalancerIps] });
     if (nodePort > 0) ports.push({ owner, protocol, port: nodePort });

@@ -10,7 +10,9 @@ import { serviceKeyOfPort, type Owner, type ProxyState } from './model.js';
 import type { RenderOptions } from './render.js';
 import { END_OF_TRIAL, trialTransaction } from './transactions.js';
 
-type Parts = { -readonly [Field in keyof Required<ProxyState>]: NonNullable<ProxyState[Field]>[number][] };
+type Parts = {
+  -readonly [Field in 'services' | 'hostPorts' | 'healthChecks']: NonNullable<ProxyState[Field]>[number][];
+};
 
 const empty = (): Parts => ({ services: [], hostPorts: [], healthChecks: [] });
 
@@ -36,6 +38,7 @@ export class Rejections {
     const { rejected } = this;
     if (rejected.size === 0) return state;
     return {
+      ...state,
       services: state.services.filter((port) => !rejected.has(`Service ${serviceKeyOfPort(port)}`)),
       hostPorts: state.hostPorts.filter(({ pod }) => !rejected.has(`Pod ${pod}`)),
       healthChecks: (state.healthChecks ?? []).filter(({ service }) => !rejected.has(`Service ${service}`)),

@@ -6,7 +6,7 @@
  *                                     -> KUBE-EXT-x (external, LB) -> KUBE-SVC-x or KUBE-SVL-x (policy Local)
  *                                     -> KUBE-NODEPORTS            -> KUBE-EXT-x
  *                    -> KUBE-HOSTPORTS -> DNAT
- * POSTROUTING        -> KUBE-POSTROUTING: masquerade what KUBE-MARK-MASQ marked
+ * POSTROUTING        -> KUBE-POSTROUTING: masquerade what KUBE-MARK-MASQ marked -> KUBE-STRANGERS
  * filter: INPUT, FORWARD, OUTPUT -> KUBE-PROXY-FIREWALL, KUBE-SERVICES, KUBE-EXTERNAL-SERVICES; FORWARD -> KUBE-FORWARD
  * ```
  *
@@ -26,6 +26,7 @@ import {
   type ServicePortState,
 } from './model.js';
 import { WHILE_AGENT_ALIVE } from './agent-heartbeat.js';
+import { strangerRules } from './strangers.js';
 
 export interface RenderOptions {
   /** The range of all pods; traffic to a cluster IP from elsewhere is masqueraded. If it is empty, none is. */
@@ -304,6 +305,8 @@ function renderCommon(
   services.push(
     ipt`${comment('kubernetes service nodeports; NOTE: this must be the last rule in this chain')} -m addrtype --dst-type LOCAL${notLocalhost} -j KUBE-NODEPORTS`,
   );
+  const { podRange } = state;
+  const strangers = podRange && options.clusterCidr && strangerRules(requireNetwork(options.clusterCidr), podRange);
   const nat = new Map([
     ['KUBE-SERVICES', services],
     ['KUBE-NODEPORTS', all('nodePorts')],
@@ -312,12 +315,15 @@ function renderCommon(
     [
       'KUBE-POSTROUTING',
       [
+        ...(strangers ? [strangers.arriving] : []),
         ipt`-m mark ! --mark ${mark}/${mark} -j RETURN`,
         ipt`-j MARK --xor-mark ${mark}`,
+        ...(strangers ? [strangers.forwarded] : []),
         ipt`${comment('kubernetes service traffic requiring SNAT')} -j MASQUERADE --random-fully`,
       ],
     ],
   ]);
+  if (strangers) nat.set('KUBE-STRANGERS', strangers.chain);
   const filter = new Map([
     ['KUBE-SERVICES', all('refused')],
     ['KUBE-EXTERNAL-SERVICES', refusedExternal],

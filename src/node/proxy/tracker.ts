@@ -7,6 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Pod, Service } from '../../api/types/core-v1.js';
 import { compareAge } from '../../api/skein/namespace-budget.js';
+import { opensPorts } from '../../api/skein/port-scope.js';
 import { keyOf, type KubeObject } from '../../api/object.js';
 import { PODS, SERVICES } from '../../api/resource.js';
 import type { Lister } from '../../client/informer.js';
@@ -31,6 +32,7 @@ import {
   healthCheckOf,
   hostPorts,
   servicePorts,
+  withinScope,
   withOwnApi,
   type HealthCheck,
   type HostPortState,
@@ -57,6 +59,8 @@ export interface TrackerSources {
   readonly zone?: () => string | undefined;
   /** Whether an address is on this node; mark all when that changes. */
   readonly isOwn?: (ip: IpAddress) => boolean;
+  /** How the scope of published ports names this node; mark all when that changes. Without it, none has a scope. */
+  readonly entry?: (() => string) | undefined;
 }
 
 interface Served {
@@ -74,7 +78,7 @@ interface Tracked {
   served: Served | undefined;
 }
 
-export interface TrackedState extends Required<ProxyState> {
+export interface TrackedState extends Required<Omit<ProxyState, 'podRange'>> {
   readonly problems: readonly Problem[];
   readonly suspect: Suspect | undefined;
 }
@@ -206,11 +210,14 @@ export class StateTracker {
 
   private serve(service: Service, slices: readonly EndpointSlice[], before: readonly ServicePortState[]): Served {
     const { place, nodeName, family } = this;
-    const { isOwn = () => false } = this.sources;
+    const { isOwn = () => false, entry } = this.sources;
+    const opens = entry ? opensPorts(service, entry()) : true;
+    const isHere = (ip: IpAddress) => isOwn(ip) || ip === place?.own || ip === place?.current;
     let problem: string | undefined;
     const report = (message: string) => void (problem ??= message);
     const ports = servicePorts(service, slices, nodeName, family, report, this.sources.zone?.()).map((made, i) => {
-      const port = withOwnApi(place === undefined ? made : atOwnAddress(made, place), isOwn);
+      const scoped = withinScope(made, opens, isHere);
+      const port = withOwnApi(place === undefined ? scoped : atOwnAddress(scoped, place), isOwn);
       const old = before[i];
       return old && isDeepStrictEqual(old, port) ? old : port;
     });

@@ -1,5 +1,6 @@
 /** Where a Service is reached, and where it leads. */
 import type { Stored } from '../../api/object.js';
+import { scopeNamesOf } from '../../api/skein/port-scope.js';
 import type { Service } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Ingress } from '../../api/types/networking-v1.js';
@@ -23,7 +24,8 @@ export interface End {
 const portText = ({ port, name }: { readonly port: number; readonly name?: string }) =>
   name ? `${port} (${name})` : `${port}`;
 
-export function waysTo({ metadata, spec, status }: Stored<Service>, ingresses: readonly Stored<Ingress>[]): Way[] {
+export function waysTo(service: Stored<Service>, ingresses: readonly Stored<Ingress>[]): Way[] {
+  const { metadata, spec, status } = service;
   const { name, namespace } = metadata;
   const ports = spec?.ports ?? [];
   const list = ports.map(portText).join(', ');
@@ -33,7 +35,9 @@ export function waysTo({ metadata, spec, status }: Stored<Service>, ingresses: r
   if (spec?.clusterIP && spec.clusterIP !== 'None')
     inside.push({ from: 'its own address there', address: `${spec.clusterIP}:${list}` });
   const nodePorts = ports.flatMap(({ nodePort }) => nodePort ?? []);
-  const onNodes = nodePorts.length > 0 ? [{ from: 'on every node', address: `port ${nodePorts.join(', ')}` }] : [];
+  const where = scopeNamesOf(service)?.join(', ') ?? 'every node';
+  const onNodes =
+    nodePorts.length > 0 && where ? [{ from: `on ${where}`, address: `port ${nodePorts.join(', ')}` }] : [];
   const outside = [
     ...(status?.loadBalancer?.ingress ?? []).map(({ ip, hostname }) => ip ?? hostname ?? ''),
     ...(spec?.externalIPs ?? []),

@@ -15,10 +15,10 @@ const RISKS: readonly (readonly [title: string, kind: string, service: object, n
   ["the machine's Docker socket", 'exposure', { volumes: ['/var/run/docker.sock:/var/run/docker.sock'] }],
   ['a log that should not be kept', 'exposure', { logging: { driver: 'none' } }],
   [
-    'ports that should stay on loopback',
+    'containers that should not reach each other',
     'exposure',
     { networks: ['local'], ports: ['8080:80'] },
-    { local: { driver_opts: { 'com.docker.network.bridge.host_binding_ipv4': '127.0.0.1' } } },
+    { local: { driver_opts: { 'com.docker.network.bridge.enable_icc': 'false' } } },
   ],
 ];
 

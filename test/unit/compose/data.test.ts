@@ -3,7 +3,7 @@ import { imageReportText, imageSettingsOf, parseImageReport } from '../../../src
 import { isOutdatedClaim } from '../../../src/compose/deploy/changes.js';
 import { heldServices, withoutHeld } from '../../../src/compose/deploy/container-data.js';
 import { knownAfter, outcomeOf, planInspections } from '../../../src/compose/deploy/inspection.js';
-import { byPreference } from '../../../src/compose/deploy/machines.js';
+import { byPreference, ownNodeIn } from '../../../src/compose/deploy/machines.js';
 import { summaryOf } from '../../../src/compose/deploy/summary.js';
 import { recordedImages } from '../../../src/compose/translate/images.js';
 import { Warnings } from '../../../src/compose/warnings.js';
@@ -386,7 +386,7 @@ volumes: {a: , b: }`;
     it('is looked for on the machine where up runs', () => {
       const nodes = [node('a', { conditions: [] }), node('b'), node('c', { addresses: [{ address: '192.0.2.3' }] })];
       assert.deepEqual(
-        byPreference(nodes, ['192.0.2.3']).map(({ metadata }) => metadata.name),
+        byPreference(nodes, ownNodeIn(nodes, ['192.0.2.3'], 'laptop')).map(({ metadata }) => metadata.name),
         ['c', 'b', 'a'],
       );
     });

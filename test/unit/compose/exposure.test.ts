@@ -1,5 +1,6 @@
 /** A project is never more exposed than in Docker, and one of an earlier release keeps its reach. */
 import assert from 'node:assert/strict';
+import { unmetNeeds } from '../../../src/compose/deploy/checks.js';
 import { choicesOf, chosenExposure } from '../../../src/compose/deploy/exposure.js';
 import { NEW_PROJECT, type Exposure } from '../../../src/compose/translate/exposure.js';
 import { translated, type Json } from './project.js';
@@ -22,6 +23,40 @@ describe('the exposure of a Compose project', () => {
     assert.deepEqual([hosts(result), balancers(result)[0].spec.externalTrafficPolicy], [[], 'Local']);
     assert.deepEqual(hosts(project({ panel })), []);
     assert.match(project({ panel }).warnings.join(), /its host names need a proxy/);
+  });
+
+  it("opens ports that name no address at the network's host_binding_ipv4", () => {
+    const bound = (address: string, ports: string[]) =>
+      project(
+        { web: { image: 'a', ports } },
+        { networks: { default: { driver_opts: { 'com.docker.network.bridge.host_binding_ipv4': address } } } },
+      );
+    const local = bound('127.0.0.1', ['8080:80', '0.0.0.0:8443:443']);
+    assert.deepEqual(local.pod('web').containers[0].ports, [
+      { containerPort: 80, protocol: 'TCP', hostIP: '127.0.0.1', hostPort: 8080 },
+    ]);
+    assert.deepEqual(
+      balancers(local).flatMap(({ spec }) => spec.ports.map(({ port }: Json) => port)),
+      [8443],
+    );
+    assert.doesNotMatch(local.warnings.join(), /driver_opts/);
+    const external = bound('192.168.1.10', ['8080:80']).all('Service');
+    assert.deepEqual(
+      external.map(({ spec }) => spec.externalIPs ?? spec.type),
+      [undefined, ['192.168.1.10']],
+    );
+    assert.throws(() => bound('localhost', ['8080:80']), /"localhost" is not an IP address/);
+  });
+
+  it('refuses a port at an address that no node has, unless the namespace allows it', () => {
+    const { translation } = project({ db: { image: 'a', ports: ['192.0.2.7:5432:5432'] } });
+    const refusals = (address: string, allowed: string[] = []) => {
+      const nodes = [{ metadata: { name: 'h1' }, status: { addresses: [{ type: 'InternalIP', address }] } }];
+      const observed: Json = { machines: { nodes }, exposure: { access: { addresses: allowed } } };
+      return unmetNeeds(translation, observed);
+    };
+    assert.match(refusals('192.0.2.1').join(), /db publishes a port at 192.0.2.7, which no node has.*ips=192.0.2.7$/);
+    assert.deepEqual([refusals('192.0.2.7'), refusals('192.0.2.1', ['192.0.2.7'])], [[], []]);
   });
 
   it("keeps an earlier release's hosts, also once it is isolated, and adds none", () => {

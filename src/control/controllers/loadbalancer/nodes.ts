@@ -2,6 +2,7 @@
 import type { Stored } from '../../../api/object.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import { lanNetworksOf, lanOf, zoneOf } from '../../../api/skein/node-lans.js';
+import { entryOf } from '../../../api/skein/port-scope.js';
 import type { IpNetwork } from '../../../base/ip-address.js';
 import { isReady } from '../../../api/readiness.js';
 import { EXCLUDED_FROM_BALANCERS, internalIps, NOT_IN_CLOUD } from '../../../api/cloud-nodes.js';
@@ -11,6 +12,8 @@ import { isUpstreamKubelet } from '../../../api/skein/node-kinds.js';
 
 export interface NodeState {
   readonly name: string;
+  /** How the scope of published ports names it. */
+  readonly entry?: string;
   readonly address: string;
   /** The `address`, and the addresses of other IP families. */
   readonly addresses: readonly string[];
@@ -37,6 +40,7 @@ export function stateOf(node: Stored<Node>): NodeState {
   const [link, zone] = [lanOf(node), zoneOf(node)];
   return {
     name: metadata.name,
+    entry: entryOf(node),
     address,
     addresses,
     usable: ready && address !== '' && !excluded,

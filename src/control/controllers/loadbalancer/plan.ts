@@ -9,6 +9,8 @@
  * | asks for nothing, and there are pools    | the first free address, unless it lives on the nodes' addresses already      |
  * | there are no pools                       | the addresses of all ready nodes, where its ports are not taken              |
  *
+ * The published ports of Compose get only the addresses of the nodes in their scope.
+ *
  * All of them are of the Service's own families, the first first, from pools one of each. Where no pool has any of its
  * families it lives on the nodes; where one is missing it gets the other, unless its policy requires both.
  *
@@ -19,6 +21,7 @@
  * address's link; if no endpoint is, any ready node there forwards to them, unless the policy is Local.
  */
 import { ADDRESS, POOL, SHARED } from '../../../api/skein/load-balancer-annotations.js';
+import { isScoped, opensPorts, scopeNamesOf, scopeOf } from '../../../api/skein/port-scope.js';
 import { keyOf, type Stored } from '../../../api/object.js';
 import type { Service } from '../../../api/types/core-v1.js';
 import { recordedPorts } from './allocation.js';
@@ -169,22 +172,38 @@ function onNodesOf(service: Service, { nodes, endpoints }: Situation, taken: Tak
   }
   const problem = hidden[0] && `port ${hidden[0]} of the nodes leads here, so no Ingress or Gateway is reached at it`;
   const isLocal = service.spec?.externalTrafficPolicy === 'Local';
-  const wanted = nodes.filter(({ usable, name }) => usable && (!isLocal || endpoints.get(keyOf(service))?.has(name)));
+  const serving = nodes.filter(({ usable, name }) => usable && (!isLocal || endpoints.get(keyOf(service))?.has(name)));
+  const isInScope = ({ entry = '' }: NodeState) => opensPorts(service, entry) === true;
+  const wanted = serving.filter(isInScope);
+  const isBound = isScoped(service) && scopeOf(service) !== undefined;
+  const isAllowed = (ip: string) => !isBound || nodes.some((node) => node.addresses.includes(ip) && isInScope(node));
   // While nothing is ready the old addresses stay, or their clients would reach whatever else listens at the port.
-  const old = present(service).filter((ip) => !isLocal || taken.nodeOf(ip) !== undefined);
+  const old = present(service).filter((ip) => (!isLocal || taken.nodeOf(ip) !== undefined) && isAllowed(ip));
   const all = [...new Set(wanted.length > 0 ? wanted.flatMap(({ addresses }) => addresses) : old)].toSorted(compare);
   const ips = familiesOf(service).flatMap((family) => all.filter((ip) => familyOf(ip) === family));
   if (ips.length === 0 && all.length > 0)
     return refused(`no ready node has an ${familiesOf(service).join(' or ')} address`);
   const ports = nodePortsOf(service);
   taken.addOnNodes(service, ports);
+  if (ips.length === 0 && isBound && serving.length > 0) return { ips, ports, problem: outOfScope(service, isLocal) };
   if (ips.length === 0) {
     const why = isLocal
       ? 'no ready node has a ready pod, which the external traffic policy Local needs'
-      : 'no node is ready';
+      : serving.length > 0
+        ? 'the nodes that open its ports are not chosen yet'
+        : 'no node is ready';
     return { ips, ports, waiting: why };
   }
   return { ips, ports, ...(problem ? { problem, shadowing: true } : {}) };
+}
+
+function outOfScope(service: Service, isLocal: boolean): string {
+  const names = scopeNamesOf(service)?.slice(0, 5).join(', ');
+  const lack = isLocal ? 'has a ready pod; tie the service to that network with a constraint' : 'is ready';
+  return (
+    `its ports open only on the network of ${names}, where no node ${lack}. ` +
+    '`skein down` and `skein up` choose the network anew, and `x-skein: {public: true}` opens them on every node'
+  );
 }
 
 const familiesOf = ({ spec }: Service): readonly Family[] =>

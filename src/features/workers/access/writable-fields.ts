@@ -8,7 +8,7 @@ import { CLOUD_PROVIDER, INTERNAL_IPS, PROVIDED_NODE_IP } from '../../../api/clo
 import { PERMIT_REQUEST, PERMITS } from '../../../api/federation/fencing.js';
 import type { KubeObject } from '../../../api/object.js';
 import { MAINTENANCE } from '../../../api/skein/maintenance.js';
-import { LAN_ANNOTATION, LAN_NETWORKS_ANNOTATION } from '../../../api/skein/node-lans.js';
+import { LAN_ANNOTATION, LAN_NETWORKS_ANNOTATION, NETWORK_ANNOTATION } from '../../../api/skein/node-lans.js';
 import { ANNOTATION, BEHIND, COPIES, POOL_BYTES, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import { HOLDERS } from '../../../api/storage/holder-reports.js';
 import { semanticEqual } from '../../../api/strategy/equality.js';
@@ -29,7 +29,8 @@ const createOrUpdate = (...fields: string[]): Writable => ({ CREATE: fields, UPD
 
 const NODE = [
   ...labels('*'),
-  ...annotations(MESH_ANNOTATION, CA_ANNOTATION, LAN_ANNOTATION, LAN_NETWORKS_ANNOTATION, MAINTENANCE),
+  ...annotations(MESH_ANNOTATION, CA_ANNOTATION, MAINTENANCE),
+  ...annotations(LAN_ANNOTATION, LAN_NETWORKS_ANNOTATION, NETWORK_ANNOTATION),
   ...annotations(CLOUD_PROVIDER, INTERNAL_IPS, PROVIDED_NODE_IP, 'csi.volume.kubernetes.io/nodeid'),
   ...spec('providerID'),
 ];

@@ -67,7 +67,7 @@ networks:
     ipam: { config: [{ subnet: 172.29.7.0/24 }] }
     enable_ipv4: true
     enable_ipv6: false
-    driver_opts: { com.docker.network.driver.mtu: 1400 }
+    driver_opts: { com.docker.network.driver.mtu: 1400, com.docker.network.bridge.host_binding_ipv4: 0.0.0.0 }
     labels: { note: text }
 volumes:
   labelled: { labels: { note: text } }
