@@ -11,6 +11,7 @@ import { adminRoute, ADMIN_ROOT, json, WHO_AM_I } from '../control/apiserver/htt
 import { connectionOf } from '../control/apiserver/http/exchange.js';
 import { sendBytes } from '../control/apiserver/http/response.js';
 import type { PathExtension, Route, RouteCall } from '../control/apiserver/http/routes.js';
+import { HASH_HEADER } from '../installation/program.js';
 import type { Sessions } from '../security/authn/sessions.js';
 import { CA_PATH, JOIN_PATH, MAX_JOIN_BODY_BYTES, WITNESS_PATH } from '../security/ca/join-protocol.js';
 import { bodyOf } from '../control/apiserver/http/exchange.js';
@@ -272,10 +273,10 @@ function transferRoutes(deps: AdminDeps): Route[] {
       deadlineMs: HOUR,
       isTransfer: true,
       async serve({ rest, response, advance }) {
-        const archive = await deps.upgrades.programOf(rest);
-        response.writeHead(200, { 'Content-Type': 'application/gzip' });
+        const { content, sha256 = '' } = await deps.upgrades.programOf(rest);
+        response.writeHead(200, { 'Content-Type': 'application/gzip', [HASH_HEADER]: sha256 });
         await pipeline(
-          archive,
+          content,
           async function* (parts: AsyncIterable<Buffer>) {
             for await (const part of parts) {
               advance?.(part.length);

@@ -11,7 +11,7 @@ import { pipeline } from 'node:stream/promises';
 import { badRequest, conflict, tooLarge } from '../api/errors.js';
 import { systemCommand, type Command } from '../platform/host/command.js';
 import { HOME } from '../installation/layout.js';
-import { OWN_ROOT, pack, shipsNode } from '../installation/program.js';
+import { OWN_ROOT, pack, shipsNode, sumOf } from '../installation/program.js';
 import { stageArchive, switchTo, upgradeState, type UpgradeState } from '../installation/upgrade.js';
 import { NodeCallError, type NodeCalls, type NodeHandlers } from '../client/node-calls/calls.js';
 import { errorText } from '../base/log.js';
@@ -32,6 +32,11 @@ export interface UpgradeOrder {
   readonly hash: string;
   /** Name of a peer that has the archive; else it is the body. */
   readonly from: string | undefined;
+}
+
+interface PackedProgram {
+  readonly content: Readable;
+  readonly sha256?: string | undefined;
 }
 
 export class Upgrades {
@@ -73,10 +78,10 @@ export class Upgrades {
   }
 
   /** An archive of the program that a full peer runs. It will run as root with the cluster's keys. */
-  async programOf(node: string): Promise<Readable> {
+  async programOf(node: string): Promise<PackedProgram> {
     if (!this.deps.isFullPeer(node)) throw badRequest(`${node} is not a full peer, so its program is not trusted`);
     try {
-      return (await this.deps.calls.call(node, 'releases.pack', {})).content;
+      return await this.deps.calls.call(node, 'releases.pack', {});
     } catch (error) {
       throw badRequest(errorText(error));
     }
@@ -117,14 +122,14 @@ export class Upgrades {
 let isPacking = false;
 
 /** The archive's file is gone when the result closes. */
-async function packOwnProgram(): Promise<{ content: Readable }> {
+async function packOwnProgram(): Promise<PackedProgram> {
   if (!shipsNode(OWN_ROOT)) throw new NodeCallError(404, 'it uses the Node.js of its machine');
   if (isPacking) throw new NodeCallError(429, 'it is packing its program for another machine');
   isPacking = true;
   const file = join(HOME, 'program.tar.gz');
   try {
     await pack(systemCommand, OWN_ROOT, true, file);
-    return { content: (await open(file)).createReadStream() };
+    return { sha256: await sumOf(file), content: (await open(file)).createReadStream() };
   } finally {
     await rm(file, { force: true }).finally(() => (isPacking = false));
   }

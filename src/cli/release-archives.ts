@@ -1,9 +1,8 @@
 /** Finds the archive of a release: a file, or a download that is checked against its SHA256SUMS. */
-import { createHash } from 'node:crypto';
-import { createReadStream, existsSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { pipeline } from 'node:stream/promises';
+import { sumOf } from '../installation/program.js';
 import type { CliContext } from './context.js';
 import { CliError, UsageError } from './failure.js';
 import { progress } from './service.js';
@@ -14,12 +13,6 @@ export interface Archive {
 }
 
 export const OWN_ARCH: string = process.arch === 'arm64' ? 'arm64' : 'amd64';
-
-const sumOf = async (file: string): Promise<string> => {
-  const sum = createHash('sha256');
-  await pipeline(createReadStream(file), sum);
-  return sum.digest('hex');
-};
 
 /** A file as it is; a version from the folder of releases that SKEIN_URL names. */
 export async function openRelease(

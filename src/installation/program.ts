@@ -1,7 +1,9 @@
 /** Builds of skein on this machine: copied whole beside each other, so that one can be gone back to. */
-import { existsSync, lstatSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { createReadStream, existsSync, lstatSync } from 'node:fs';
 import { chmod, cp, lstat, mkdir, readdir, readFile, realpath, rename, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
+import { pipeline } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
 import { runOrThrow, type Command } from '../platform/host/command.js';
 import { BUILDS, CURRENT, HOME } from './layout.js';
@@ -74,6 +76,15 @@ export async function pack(command: Command, root: string, withNode: boolean, ar
   const parts = [...PARTS, ...(withNode ? ['bin/node'] : [])].filter((part) => existsSync(join(top, part)));
   const members = parts.map((part) => `${basename(top)}/${part}`);
   await runOrThrow(command, 'tar', ['-czhf', archive, '-C', dirname(top), ...members], { timeoutMs: 600_000 });
+}
+
+/** The header in which a peer states the SHA-256 of its program's archive. */
+export const HASH_HEADER = 'skein-sha256';
+
+export async function sumOf(archive: string): Promise<string> {
+  const sum = createHash('sha256');
+  await pipeline(createReadStream(archive), sum);
+  return sum.digest('hex');
 }
 
 /** Unpacks an archive of a release or of `npm pack` into a folder that must not exist. */

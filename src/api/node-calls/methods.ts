@@ -74,7 +74,7 @@ export const NODE_METHODS = {
     callers: { verb: 'get', resource: 'archives' },
     route: 'GET /skein/program',
     parameters: {},
-    result: { stream: BYTES },
+    result: { stream: BYTES, headers: { sha256: 'skein-sha256' } },
     deadline: { firstByteMs: 10 * MINUTE, silenceMs: MINUTE },
   },
 

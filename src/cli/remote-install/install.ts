@@ -63,7 +63,7 @@ export async function installOverSsh(request: RemoteInstall, context: CliContext
     const { arch, asRoot, directory, hasTerminal } = await probe(ssh, context, cleanUps);
     const release = await releaseFor({ arch, named: request.releases, folder, client: joined?.client }, context);
     progress(context)(`sending skein for ${arch} to ${ssh.destination}`);
-    await ssh.read(STORE, [`${directory}/release`], createReadStream(release));
+    await ssh.read(STORE, [`${directory}/release`], createReadStream(release.file));
     if (joined) {
       const body = JSON.stringify({ ttlSeconds: TOKEN_SECONDS, witness: request.isWitness || undefined });
       const { connection } = joined.client;
@@ -83,7 +83,8 @@ export async function installOverSsh(request: RemoteInstall, context: CliContext
       ...(isName ? ['--add-tls-name', host] : []),
       ...request.flags,
     ];
-    await ssh.show([...asRoot, 'sh', '-c', INSTALL, 'sh', directory, joined?.cluster ?? '', ...flags], hasTerminal);
+    const words = [directory, release.hash, joined?.cluster ?? '', ...flags];
+    await ssh.show([...asRoot, 'sh', '-c', INSTALL, 'sh', ...words], hasTerminal);
     if (joined) {
       // This also teaches the client the new peer.
       await joined.client.connection.request({ path: '/version' });

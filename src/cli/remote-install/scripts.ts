@@ -13,16 +13,20 @@ export const PROBE = [
 export const STORE = 'umask 077 && cat >"$1"';
 
 /**
- * Runs as root. Arguments: the directory, the name of the cluster to join or nothing, and the flags of `skein install`.
- * It changes nothing on a member of another cluster, and leaves the administrator's kubeconfig in the directory.
+ * Runs as root. Arguments: the directory, the archive's SHA-256, the name of the cluster to join or nothing, and the
+ * flags of `skein install`. It changes nothing on a member of another cluster, and leaves the administrator's
+ * kubeconfig in the directory.
  */
 export const INSTALL = [
   'set -eu',
-  'dir=$1 cluster=$2',
-  'shift 2',
+  'dir=$1 sum=$2 cluster=$3',
+  'shift 3',
   'tree=$(mktemp -d /var/tmp/skein-release.XXXXXX)',
   `trap 'rm -rf "$tree"' EXIT`,
-  'tar -xzf "$dir/release" -C "$tree" --strip-components=1 --no-same-owner',
+  // The user who logged in could still change the upload, but not root's copy.
+  'cp "$dir/release" "$tree/release"',
+  'echo "$sum  $tree/release" | sha256sum -c --status || { echo "error: the release did not arrive as it was sent: nothing was installed" >&2; exit 1; }',
+  'tar -xzf "$tree/release" -C "$tree" --strip-components=1 --no-same-owner',
   'if [ -x "$tree/bin/node" ]; then node=$tree/bin/node; else node=node; fi',
   'command -v "$node" >/dev/null || { echo "error: this package needs Node.js on the machine: name the release for Linux with --release, or set SKEIN_URL" >&2; exit 1; }',
   'skein() { "$node" "$tree/bundle/cli/main.js" "$@"; }',

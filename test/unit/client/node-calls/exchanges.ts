@@ -124,7 +124,12 @@ export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
     request: { line: `GET /skein/archives/${SHA256}` },
     ...streams('archive'),
   },
-  'releases.pack': { parameters: {}, request: { line: 'GET /skein/program' }, ...streams('archive') },
+  'releases.pack': {
+    parameters: {},
+    request: { line: 'GET /skein/program' },
+    response: { status: 200, headers: { 'skein-sha256': 'ab' }, body: 'archive' },
+    result: { sha256: 'ab', content: 'archive' },
+  },
   'policy.announce': {
     parameters: { pod: { uid: 'u', namespace: 'shop', name: 'web' }, addresses: ['10.244.1.2'] },
     request: {
