@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { isRecord } from '../../base/is-record.js';
 import type { KubeObject } from '../object.js';
+import type { Secret } from '../types/core-v1.js';
 import { PROJECT_LABEL } from './compose-labels.js';
 import { DOCKER_SOCKET, isDnsAlias, MAX_DNS_ALIASES } from './docker-annotations.js';
 
@@ -12,8 +13,10 @@ import { DOCKER_SOCKET, isDnsAlias, MAX_DNS_ALIASES } from './docker-annotations
 export const NETWORK_LABEL_PREFIX = 'networks.skein.dev/';
 /** On a Service: its {@link Member} as JSON. */
 export const MEMBER = 'compose.skein.dev/member';
-/** On a Service: its {@link Description} as JSON. Labels hold password hashes, so not every worker gets it. */
+/** On a Service: its {@link Description} as JSON. It can hold password hashes, so not every worker gets it. */
 export const DESCRIPTION = 'compose.skein.dev/description';
+/** The only key of the Secret that a description names. */
+export const DETAILS_KEY = 'docker-details';
 
 export const MAX_NETWORKS = 64;
 export const MAX_OBSERVED = 256;
@@ -45,6 +48,8 @@ export interface Description {
   readonly labels: Readonly<Record<string, string>>;
   /** Only the variables that are meant for a proxy, as `NAME=value`. */
   readonly env: readonly string[];
+  /** The Secret that has its `labels` and `env`, as JSON. */
+  readonly secret?: string | undefined;
   /** Such as `80/tcp`. */
   readonly ports: readonly string[];
   /** The namespaces whose containers it wants to observe through its `docker.sock`, with their logs and statistics. */
@@ -67,8 +72,11 @@ const isText = (value: unknown): value is string => typeof value === 'string';
 const isListOf = (value: unknown, limit: number, holds: (item: unknown) => boolean) =>
   Array.isArray(value) && value.length <= limit && value.every(holds);
 
-/** Parses an annotation once for each object. An invalid one counts as absent: a part of it might lack a password. */
-function reader<T>(key: string, isValid: (value: Record<string, unknown>) => boolean) {
+/** Parses a text once for each object. An invalid one counts as absent: a part of it might lack a password. */
+function reader<T>(
+  textOf: (object: KubeObject) => string | undefined,
+  isValid: (value: Record<string, unknown>) => boolean,
+) {
   const known = new WeakMap<KubeObject, T | undefined>();
   const parse = (text: string) => {
     try {
@@ -78,15 +86,27 @@ function reader<T>(key: string, isValid: (value: Record<string, unknown>) => boo
       return undefined;
     }
   };
-  return (service: KubeObject): T | undefined => {
-    const text = service.metadata.annotations?.[key];
+  return (object: KubeObject): T | undefined => {
+    if (known.has(object)) return known.get(object);
+    const text = textOf(object);
     if (text === undefined || text.length > MAX_NOTE_LENGTH) return undefined;
-    if (!known.has(service)) known.set(service, parse(text));
-    return known.get(service);
+    known.set(object, parse(text));
+    return known.get(object);
   };
 }
 
-export const memberOf = reader<Member>(MEMBER, ({ networks }) =>
+const annotation = (key: string) => (object: KubeObject) => object.metadata.annotations?.[key];
+
+const hasDetails = ({ labels, env }: Record<string, unknown>) =>
+  isRecord(labels) && Object.values(labels).every(isText) && isListOf(env, Infinity, isText);
+
+/** Undefined for a Secret that holds anything else: whoever writes a Service may name any. */
+export const detailsIn = reader<Pick<Description, 'labels' | 'env'>>((secret) => {
+  const { [DETAILS_KEY]: text, ...others } = (secret as Secret).data ?? {};
+  return text === undefined || Object.keys(others).length > 0 ? undefined : Buffer.from(text, 'base64').toString();
+}, hasDetails);
+
+export const memberOf = reader<Member>(annotation(MEMBER), ({ networks }) =>
   isListOf(
     networks,
     MAX_NETWORKS,
@@ -98,14 +118,13 @@ export const memberOf = reader<Member>(MEMBER, ({ networks }) =>
 );
 
 export const descriptionOf = reader<Description>(
-  DESCRIPTION,
-  ({ name = '', image, labels, env, ports, observes = [], observers = [] }) =>
+  annotation(DESCRIPTION),
+  ({ name = '', secret = '', image, labels, env, ports, observes = [], observers = [] }) =>
     [observes, observers].every((list) => isListOf(list, MAX_OBSERVED, isText)) &&
     isText(name) &&
     isText(image) &&
-    isRecord(labels) &&
-    Object.values(labels).every(isText) &&
-    isListOf(env, Infinity, isText) &&
+    isText(secret) &&
+    hasDetails({ labels, env }) &&
     isListOf(ports, Infinity, (port) => isText(port) && /^\d{1,5}\/[a-z]{3,4}$/.test(port)),
 );
 

@@ -129,7 +129,7 @@ async function run(services: readonly string[], flags: Flags, context: CliContex
   const common = { namespace, storageClass: flags.storageClass, isDryRun, importsDirectories: flags.import === true };
   if (flags.dryRun === 'client') {
     const options = { ...common, knownImages: new Map(), exposure: chosenExposure(flags) };
-    const whole = explained(() => translate(project, diskFiles, options, warnings.add));
+    const whole = explained(() => translate(project, diskFiles, { ...options, isExported: true }, warnings.add));
     const items = [
       namespaceObject(namespace, missingLabels(whole)),
       ...objectsOf(partOf(whole, neededIn(whole, { ...flags, services }))),

@@ -3,6 +3,7 @@ import { isRecord } from '../../base/is-record.js';
 import { sameJson } from '../../base/same-json.js';
 import { BACKUP_ANNOTATION } from '../../api/backups/resources.js';
 import type { KubeObject, Stored } from '../../api/object.js';
+import { variablesSecretOf, wordsSecretOf } from '../../api/skein/hidden-words.js';
 import type { ConfigMap, Container, PersistentVolumeClaim, PodTemplateSpec } from '../../api/types/core-v1.js';
 import { isBlank, requestedBytes } from '../translate/claims.js';
 import {
@@ -158,14 +159,18 @@ export async function planChanges(
   };
 }
 
-/** The variables and files of a workload, each with a text that changes when it does. */
+/** The variables, hidden words and files of a workload, each with a text that changes when it does. */
 function contentsOf(workload: KubeObject, objects: ReadonlyMap<string, KubeObject>): Map<string, string | undefined> {
   const dataOf = (kind: string, name = '') => (objects.get(`${kind}/${name}`) ?? {}) as ConfigMap;
   const contents = new Map<string, string | undefined>();
   for (const container of containersOf(workload)) {
     const owner = container.name === serviceOf(workload) ? '' : ` of ${container.name}`;
-    for (const [name, value] of Object.entries(dataOf('secret', container.envFrom?.[0]?.secretRef?.name).data ?? {}))
+    for (const [name, value] of Object.entries(dataOf('secret', variablesSecretOf(container)).data ?? {}))
       contents.set(`variable ${name}${owner}`, value);
+    for (const [key, value] of Object.entries(dataOf('secret', wordsSecretOf(container)).data ?? {})) {
+      const name = `${key.split('.')[0]}${owner}`;
+      contents.set(name, `${contents.get(name)} ${value}`);
+    }
     for (const { path, mode, object } of mountedFiles(templateOf(workload) ?? {}, container)) {
       const file = `file ${path}${owner}`;
       const { data, binaryData } = dataOf(object.kind.toLowerCase(), object.name);
@@ -178,7 +183,7 @@ function contentsOf(workload: KubeObject, objects: ReadonlyMap<string, KubeObjec
 export const claimText = ({ spec }: PersistentVolumeClaim): string =>
   `${spec?.resources?.requests?.['storage']} of the class ${spec?.storageClassName}`;
 
-/** Variables and files are named; their values are not shown. */
+/** Variables, commands and files are named; their values are not shown. */
 function details({ wanted, live, fields }: Change, objects: ReadonlyMap<string, KubeObject>): string[] {
   if (isClaim(wanted) && fields.length === 0) return [claimText(wanted)];
   if (!live) return [];
@@ -188,7 +193,7 @@ function details({ wanted, live, fields }: Change, objects: ReadonlyMap<string, 
     .map((name) => `${old.has(name) ? (now.has(name) ? '~' : '-') : '+'} ${name}`);
   const isCovered = ({ path }: ShownField) =>
     [VERSION_ANNOTATION, IMAGES_ANNOTATION, FILES_ANNOTATION].some((key) => path.endsWith(key)) ||
-    /\.(envFrom|projected)/.test(path);
+    /\.(envFrom|projected|command|args)\b/.test(path);
   const others = fields
     .filter((field) => !isCovered(field))
     .map((field) => ({ ...field, path: field.path.replace('spec.template.spec.', '') }));

@@ -3,6 +3,7 @@
  * release and the cluster, and must not decide whether it runs again. Pure.
  */
 import type { KubeObject } from '../../api/object.js';
+import { revealed, variablesSecretOf, wordsSecretOf } from '../../api/skein/hidden-words.js';
 import type { ConfigMap, Container } from '../../api/types/core-v1.js';
 import { sameJson } from '../../base/same-json.js';
 import { mayHoldData } from '../translate/binds.js';
@@ -41,16 +42,33 @@ function inputsOf(workload: KubeObject, container: Container, objects: readonly 
     if (content && !/\/\.(gitkeep|keep|skein-directory)$/.test(path))
       files.set(path, `${files.get(path) ?? ''}${content}`);
   }
-  const variables = Object.fromEntries(dataOf('Secret', container.envFrom?.[0]?.secretRef?.name));
+  const variables = Object.fromEntries(dataOf('Secret', variablesSecretOf(container)));
+  const words = Object.fromEntries(dataOf('Secret', wordsSecretOf(container)));
   const image = [...recordedImages([workload])].find(([key]) => objectName(key) === container.name)?.[1];
-  return { files: Object.fromEntries(files), storage, variables, image };
+  return { files: Object.fromEntries(files), storage, variables, words, image };
 }
+
+/** As a pod that hides nothing would have it. */
+function programOf({ command = [], args = [], workingDir = '' }: Container, words: Record<string, string>) {
+  const valueOf = (key: string) =>
+    Buffer.from(words[key] ?? '', 'base64')
+      .toString()
+      .replaceAll('$', () => '$$');
+  return [revealed(command, valueOf), revealed(args, valueOf), workingDir];
+}
+
+const hidesNothing = (workload: KubeObject) => containersOf(workload).every((one) => wordsSecretOf(one) === undefined);
+
+/** Whether the workload shows its commands, as those of 0.5.0 do, and the files still say the same. */
+const isShownAsWritten = ({ wholeDefinition }: ServicePlan, live: KubeObject) =>
+  wholeDefinition !== undefined && originOf(live)?.definition === wholeDefinition && hidesNothing(live);
 
 /** For a workload of an earlier release, `definition` covers only its command and the sources of its mounts. */
 export function editsOf(service: ServicePlan, live: KubeObject, existing: readonly KubeObject[]): Set<Edit> {
   const edits = new Set<Edit>();
   const noted = originOf(live)?.definition;
-  if (noted !== undefined && noted !== originOf(service.workload)?.definition) edits.add('definition');
+  const isCompared = noted !== undefined && !isShownAsWritten(service, live);
+  if (isCompared && noted !== originOf(service.workload)?.definition) edits.add('definition');
   // A Job that has finished is on no network any more.
   const networks = hasFinished(live) ? undefined : originOf(live)?.networks;
   if (networks !== undefined && networks !== originOf(service.workload)?.networks) edits.add('definition');
@@ -61,9 +79,10 @@ export function editsOf(service: ServicePlan, live: KubeObject, existing: readon
     if (!was || !is) return edits.add('definition');
     const old = inputsOf(live, was, existing);
     const now = inputsOf(service.workload, is, service.objects);
-    const programOf = ({ command = [], args = [], workingDir = '' }: Container) => [command, args, workingDir];
     const isRemounted = [...old.storage].some(([place, source]) => (now.storage.get(place) ?? source) !== source);
-    if (isRemounted || (noted === undefined && !sameJson(programOf(was), programOf(is)))) edits.add('definition');
+    if (isRemounted || (noted === undefined && !sameJson(programOf(was, old.words), programOf(is, now.words))))
+      edits.add('definition');
+    if (isCompared && !sameJson(old.words, now.words)) edits.add('definition');
     const hasMoved = old.image && now.image && was.image !== is.image && old.image.id !== now.image.id;
     if (hasMoved || (was.image !== reference && !was.image?.startsWith(`${reference}@`))) edits.add('image');
     if (!sameJson(old.variables, now.variables)) edits.add('variables');
@@ -98,6 +117,10 @@ export function withDeployedJob(service: ServicePlan, existing: readonly KubeObj
           metadata: restorable(one).metadata,
         },
     );
-  const objects = [...data, ...service.objects.filter((one) => !isData(one))];
-  return { ...service, workload: withOrigin(restorable(live), origin), objects };
+  const isReplaced = (one: KubeObject) => isData(one) && dataNamesOf(workload).includes(one.metadata.name);
+  const objects = [...data, ...service.objects.filter((one) => !isReplaced(one))];
+  // Such a Job stays as it is, so that it does not run again.
+  const isEarlier = hidesNothing(live) && !hidesNothing(workload);
+  const definition = isEarlier ? service.wholeDefinition : origin.definition;
+  return { ...service, workload: withOrigin(restorable(live), { ...origin, definition }), objects };
 }

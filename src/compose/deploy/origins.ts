@@ -8,7 +8,7 @@ import type { KubeObject } from '../../api/object.js';
 import { compareText } from '../../base/text-order.js';
 import { RELATIVE } from '../read/long-forms.js';
 import type { Project } from '../read/project.js';
-import { child, isEntries, isItems, itemsOf, textAt, without, type Tree } from '../read/tree.js';
+import { child, isEntries, isItems, itemsOf, textAt, withEntries, without, type Tree } from '../read/tree.js';
 import { objectName, ORIGIN_ANNOTATION, parseNote, shortHash } from '../translate/names.js';
 import type { Translation } from '../translate/translate.js';
 
@@ -48,6 +48,16 @@ export const withOrigin = <T extends KubeObject>(object: T, origin: Origin): T =
  */
 const UNHASHED = ['environment', 'build', 'depends_on', 'profiles', 'pull_policy'];
 
+/** The same holds for commands and labels, and for the options of a logging driver. */
+function withoutValues(service: Tree): Tree {
+  const inner = Object.entries({ healthcheck: 'test', deploy: 'labels', logging: 'options' }).flatMap(([key, part]) => {
+    const section = child(service, key);
+    return section ? [[key, without(section, part)] as const] : [];
+  });
+  const keys = ['command', 'entrypoint', 'post_start', 'pre_stop', 'labels', 'annotations'];
+  return withEntries(keys.reduce(without, service), inner);
+}
+
 /** The same for every order of keys. Mounted paths move with the project, so what they lead to is compared instead. */
 function canonical({ value }: Tree, key = ''): unknown {
   if (isItems(value)) return value.map((item) => canonical(item));
@@ -85,9 +95,11 @@ export function withOrigins(translation: Translation, project: Project): Transla
   const { model, directory, paths, commit } = project;
   const services = translation.services.map((one) => {
     const written = one.images.flatMap(({ service }) => child(child(model, 'services'), service) ?? []);
-    const definition = shortHash(
-      written.flatMap((tree) => [canonical(UNHASHED.reduce(without, tree)), ...outsideStorageOf(tree, project)]),
-    );
+    const hashOf = (trees: readonly Tree[]) =>
+      shortHash(
+        trees.flatMap((tree) => [canonical(UNHASHED.reduce(without, tree)), ...outsideStorageOf(tree, project)]),
+      );
+    const definition = hashOf(written.map(withoutValues));
     const dependencies = one.dependencies.map((other) => ({ ...other, service: objectName(other.service) }));
     const networks =
       one.workload.kind === 'Job' ? shortHash(written.map((tree) => networksOf(tree, project))) : undefined;
@@ -100,7 +112,7 @@ export function withOrigins(translation: Translation, project: Project): Transla
       dependencies,
       mustFinish: one.mustFinish,
     };
-    return { ...one, workload: withOrigin(one.workload, origin) };
+    return { ...one, workload: withOrigin(one.workload, origin), wholeDefinition: hashOf(written) };
   });
   const claims = translation.claims.map((one) => ({ ...one, object: withOrigin(one.object, { directory }) }));
   return { ...translation, services, claims };

@@ -9,14 +9,7 @@ import type { Field } from './field.js';
 import { shortHash } from './names.js';
 import { noteFileOwners, noteOwner } from './owners.js';
 import { isOutside, placeOf, readableSkeleton, type Location, type ProjectDirectories } from './project-directories.js';
-import {
-  getsEmptyDirectories,
-  isPrivate,
-  projectedFiles,
-  readContent,
-  readDirectory,
-  type ProjectFile,
-} from './project-files.js';
+import { getsEmptyDirectories, projectedFiles, readContent, readDirectory, type ProjectFile } from './project-files.js';
 import { warnOfOtherDirectory, warnOfSharedDirectory } from './sharing.js';
 
 /** Empty directories are made only while a service has fewer mounts than this, because each takes one. */
@@ -89,7 +82,7 @@ function copiedMount(draft: Draft, mount: Field, directories: ProjectDirectories
     ? files
     : files.filter((one) => posix.basename(one.path) !== DIRECTORY_MARK);
   if (copied.length < files.length) mount.warn('the copy gets empty directories and their modes only after skein down');
-  const source = projectedFiles(draft, copied, files.some(isPrivate), true);
+  const source = projectedFiles(draft, copied, true);
   const volume = attach(draft, source, {
     ...placement,
     readOnly: true,

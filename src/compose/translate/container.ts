@@ -5,46 +5,48 @@ import { configMapKey } from '../../api/names.js';
 import { NEVER_FAILS, SLEEP_AFTER, START_PERIOD } from '../../api/skein/sleep.js';
 import type { LifecycleHandler } from '../../api/types/core-v1.js';
 import { present, type Draft } from './draft.js';
-import type { Field } from './field.js';
+import { base64, hidden } from './hidden-values.js';
 import type { Listening } from './ports.js';
 
 /** The kubelet expands `$(NAME)` and turns `$$` into `$`. */
 const literal = (text: string) => text.replaceAll('$', () => '$$');
 
-export function addProgram({ service, container, pod }: Draft): void {
+export function addProgram(draft: Draft): void {
+  const { service, container, pod } = draft;
   const entrypoint = service.get('entrypoint');
-  const first = entrypoint.texts().map(literal);
-  const rest = service.get('command').texts().map(literal);
+  const first = entrypoint.texts();
+  const rest = service.get('command').texts();
   // Kubernetes cannot clear an image's entrypoint, only replace it.
   const isCleared = entrypoint.isSet && first.join('') === '';
   if (isCleared && rest.length === 0) throw entrypoint.error('an empty entrypoint needs a command');
   Object.assign(
     container,
     present({
-      command: isCleared ? rest : first,
-      args: isCleared ? undefined : rest,
+      command: isCleared ? hidden(draft, 'command', rest, literal) : hidden(draft, 'entrypoint', first, literal),
+      args: isCleared ? undefined : hidden(draft, 'command', rest, literal),
       workingDir: service.get('working_dir').text(),
       stdin: service.get('stdin_open').flag(),
       tty: service.get('tty').flag(),
     }),
   );
   const hooks = present({
-    postStart: hook(service.get('post_start'), 'it also runs when the container is restarted'),
-    preStop: hook(service.get('pre_stop'), 'it also runs when an update replaces the container'),
+    postStart: hook(draft, 'post_start', 'it also runs when the container is restarted'),
+    preStop: hook(draft, 'pre_stop', 'it also runs when an update replaces the container'),
   });
   if (Object.keys(hooks).length > 0) container.lifecycle = hooks;
   pod.terminationGracePeriodSeconds = service.get('stop_grace_period').seconds() ?? 10;
 }
 
-function hook(field: Field, difference: string): LifecycleHandler | undefined {
+function hook(draft: Draft, key: string, difference: string): LifecycleHandler | undefined {
+  const field = draft.service.get(key);
   const [first, second] = field.items();
   if (second) throw second.error('a container can have only one such hook');
   if (first) field.warn(difference);
-  return first && { exec: { command: first.get('command').texts() } };
+  return first && { exec: { command: hidden(draft, key, first.get('command').texts()) } };
 }
 
 /**
- * Variables go into a Secret, since many are passwords. Only names that a Secret cannot hold are written into the pod.
+ * Variables go into a Secret, since many are passwords. The pod has only the names that are no keys of one.
  * As in Docker, a name without a value takes the image's variable away.
  */
 export function addEnvironment(draft: Draft): void {
@@ -56,13 +58,16 @@ export function addEnvironment(draft: Draft): void {
     .map(([name, field]) => ({ name, value: field.text() ?? '' }))
     .toSorted((a, b) => compareText(a.name, b.name));
   const isKey = ({ name }: { name: string }) => configMapKey(name).length === 0;
-  const data = Object.fromEntries(
-    variables.filter(isKey).map(({ name, value }) => [name, Buffer.from(value).toString('base64')]),
+  const data = Object.fromEntries(variables.filter(isKey).map(({ name, value }) => [name, base64(value)]));
+  if (variables.some(isKey)) draft.container.envFrom = [{ secretRef: { name: draft.addData('env', data) } }];
+  const others = variables.filter((one) => !isKey(one));
+  const values = hidden(
+    draft,
+    'environment',
+    others.map(({ value }) => value),
+    literal,
   );
-  if (variables.some(isKey))
-    draft.container.envFrom = [{ secretRef: { name: draft.addData('Secret', 'env', { data }) } }];
-  const others = variables.filter((one) => !isKey(one)).map(({ name, value }) => ({ name, value: literal(value) }));
-  if (others.length > 0) draft.container.env = others;
+  if (others.length > 0) draft.container.env = others.map(({ name }, index) => ({ name, value: values[index] ?? '' }));
 }
 
 /**
@@ -101,7 +106,8 @@ export function addProbes(draft: Draft, listening: Listening, isAwaitedHealthy: 
     return undefined;
   }
   const seconds = (key: string, nanos = 0) => check.get(key).seconds() || Math.ceil(nanos / 1e9);
-  const exec = { command: form === 'CMD' ? words : ['/bin/sh', '-c', ...words] };
+  const command = form === 'CMD' ? words : ['/bin/sh', '-c', ...words];
+  const exec = { command: written.length > 0 ? hidden(draft, 'healthcheck', command) : command };
   const periodSeconds = seconds('interval', image?.Interval) || 30;
   const timeoutSeconds = seconds('timeout', image?.Timeout) || 30;
   const failureThreshold = check.get('retries').integer() || Math.min(image?.Retries ?? 0, NEVER_FAILS) || 3;

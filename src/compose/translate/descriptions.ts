@@ -1,11 +1,12 @@
 /** What a service's Service tells the nodes: its networks and names for DNS, and its labels for `docker.sock`. */
-import { DESCRIPTION, MAX_NOTE_LENGTH, MEMBER } from '../../api/skein/compose-networks.js';
+import { DESCRIPTION, DETAILS_KEY, MAX_NOTE_LENGTH, MEMBER } from '../../api/skein/compose-networks.js';
 import type { Description, Member } from '../../api/skein/compose-networks.js';
 import { DOCKER_SOCKET } from '../../api/skein/docker-annotations.js';
 import { LACKS_LABELS } from '../read/project.js';
 import { namespacesIn } from './docker-socket.js';
 import { present, type Draft } from './draft.js';
 import { EXPOSURE_ANNOTATION } from './exposure.js';
+import { base64 } from './hidden-values.js';
 import type { Membership } from './membership.js';
 import type { Reach } from './ports.js';
 import { hasDirectNames } from './service-options.js';
@@ -47,6 +48,12 @@ function descriptionOf(one: Described, observers: readonly string[]): Descriptio
     ports: portsOf(one),
     ...present({ observes: one.draft.observes, observers }),
   };
+}
+
+/** Labels hold passwords and their hashes, which those who may view the Service must not read. */
+function withSecret(draft: Draft, { labels, env, ...rest }: Description): Description {
+  const secret = draft.addData('labels', { [DETAILS_KEY]: base64(JSON.stringify({ labels, env })) });
+  return { ...rest, labels: {}, env: [], secret };
 }
 
 /**
@@ -92,7 +99,7 @@ export function describeServices(all: readonly Described[], keepsHosts: boolean)
     if (isSeen && (notes[DESCRIPTION].length > MAX_NOTE_LENGTH || service.has(LACKS_LABELS))) {
       service.warn('no proxy finds it, because its labels are too long or its label_file is missing');
       notes[DESCRIPTION] = '';
-    }
+    } else if (isSeen) notes[DESCRIPTION] = JSON.stringify(withSecret(one.draft, descriptionOf(one, observers)));
     const { metadata } = objects.find(({ kind, metadata }) => kind === 'Service' && metadata.name === name) ?? {};
     Object.assign(metadata?.annotations ?? {}, Object.fromEntries(Object.entries(notes).filter(([, text]) => text)));
   }

@@ -1,6 +1,6 @@
 /** What the parts of the translation share: the project, and one service while it is translated. */
 import type { KubeObject } from '../../api/object.js';
-import type { ConfigMap, Container, NodeSelectorRequirement, PodSpec, Secret } from '../../api/types/core-v1.js';
+import type { Container, NodeSelectorRequirement, PodSpec, Secret } from '../../api/types/core-v1.js';
 import type { Files } from '../files.js';
 import type { Project } from '../read/project.js';
 import type { Claims } from './claims.js';
@@ -35,6 +35,8 @@ export class Draft {
   readonly podLabels: Record<string, string> = {};
   readonly podAnnotations: Record<string, string> = {};
   readonly objects: KubeObject[] = [];
+  /** What its pod does not show, by the keys of the Secret that has it. */
+  readonly words = new Map<string, string>();
   /**
    * Whether the service writes to something that outlives it, or holds a device or the machine's ports, so that two
    * versions must not overlap.
@@ -94,18 +96,18 @@ export class Draft {
     this.objects.push(object);
   }
 
-  /** Adds a ConfigMap or Secret, and returns its name. */
-  addData(kind: 'ConfigMap' | 'Secret', purpose: string, content: Data): string {
+  /** Adds a Secret, and returns its name. */
+  addData(purpose: string, data: Data): string {
     const { dataNames } = this.context.options;
     const prefix = `${this.name}-${purpose}`;
-    const name = dataNames?.(kind, prefix, content) ?? `${prefix}-${++this.numbered}`;
-    if (!this.objects.some((one) => one.kind === kind && one.metadata.name === name)) {
-      this.add<ConfigMap | Secret>({
+    const name = dataNames?.(prefix, data) ?? `${prefix}-${++this.numbered}`;
+    if (!this.objects.some((one) => one.kind === 'Secret' && one.metadata.name === name)) {
+      this.add<Secret>({
         apiVersion: 'v1',
-        kind,
+        kind: 'Secret',
         metadata: this.metadata(name),
         ...(dataNames ? { immutable: true } : {}),
-        ...content,
+        data,
       });
     }
     return name;

@@ -11,7 +11,7 @@ import type { Context, Draft } from './draft.js';
 import type { Field } from './field.js';
 import { noteMergedOwners } from './owners.js';
 import type { Location, ProjectDirectories } from './project-directories.js';
-import { isPrivate, projectedFiles, readContent, readDirectory, type ProjectFile } from './project-files.js';
+import { projectedFiles, readContent, readDirectory, type ProjectFile } from './project-files.js';
 
 /** An imported directory that has more is taken for data alone. */
 const MAX_IMPORTED_BYTES = 2 ** 20;
@@ -42,8 +42,7 @@ export class FilledClaims {
       if (!files) continue;
       const source = `${name}-files`;
       const placed = files.map((one) => ({ ...one, path: posix.join(base, one.path) }));
-      const isSecret = files.some((one) => isPrivate({ ...one, path: posix.join(posix.basename(root), one.path) }));
-      draft.pod.volumes?.push({ name: source, ...projectedFiles(draft, placed, isSecret, true) });
+      draft.pod.volumes?.push({ name: source, ...projectedFiles(draft, placed, true) });
       draft.annotate(MERGED_VOLUMES, [source, name, ...(choice ? [choice] : [])].join(':'));
       noteMergedOwners(draft, source, location, files);
     }

@@ -124,9 +124,7 @@ function grant(draft: Draft, section: 'secrets' | 'configs', item: Field): void 
     return;
   }
   const content = grantedContent(draft, definition);
-  const file = definition.get('file').text();
-  const isPrivate = isSecret || definition.has('environment') || (file && draft.context.files.isSecret?.(file));
-  const source = projectedFiles(draft, [{ path, mode, content }], isPrivate === true);
+  const source = projectedFiles(draft, [{ path, mode, content }]);
   const volume = attach(draft, source, placement);
   if (own ?? needsParts(content)) draft.annotate(COPIED_VOLUMES, volume);
   if (own) noteGrantOwner(draft, `${volume}/${path}`, own.owner);

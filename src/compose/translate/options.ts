@@ -58,11 +58,11 @@ export interface TranslateOptions {
   readonly foreignClaims?: readonly PersistentVolumeClaim[] | undefined;
   /** If absent, no service is tied to a machine. */
   readonly machines?: Machines | undefined;
-  /** If absent, ConfigMaps and Secrets are numbered, and mutable. */
+  /** If absent, Secrets are numbered, and mutable. */
   readonly dataNames?: DataNames | undefined;
   /** Project directories that a service can write to become volumes although they have files. */
   readonly importsDirectories?: boolean;
-  /** Mounted files go into Secrets, whatever their names and modes. */
-  readonly filesAreSecret?: boolean;
+  /** The objects are printed as manifests, perhaps for another Kubernetes, so they show commands and labels. */
+  readonly isExported?: boolean;
   readonly isDryRun?: boolean;
 }

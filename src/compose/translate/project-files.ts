@@ -1,5 +1,4 @@
-/** Files of the project as ConfigMaps and Secrets, and the volume that puts them together again. */
-import { isUtf8 } from 'node:buffer';
+/** Files of the project as Secrets, and the volume that puts them together again. */
 import { posix } from 'node:path';
 import { isRecord } from '../../base/is-record.js';
 import { compareText } from '../../base/text-order.js';
@@ -25,9 +24,6 @@ export interface ProjectFile {
   readonly content: Buffer;
   readonly mode: number;
 }
-
-export const isPrivate = ({ path, mode }: ProjectFile): boolean =>
-  (mode & 0o004) === 0 || /(^|\/)\.env|\.(env|key|pem)$/.test(path);
 
 export function readContent({ files, room, project }: Context, path: string, field: Field): Buffer {
   const kind = files.stat(path)?.kind;
@@ -146,34 +142,26 @@ function deployedItems({ context }: Draft, name: string, items: KeyToPath[]): Ke
   const deployed = (context.options.existing ?? [])
     .flatMap((one) => (one as Deployment).spec?.template?.spec?.volumes ?? [])
     .flatMap(({ projected }) => projected?.sources ?? [])
-    .flatMap(({ secret, configMap }) => secret ?? configMap ?? [])
+    .flatMap(({ secret }) => secret ?? [])
     .find((one) => one.name === name && essence(one.items) === essence(items));
   return deployed && items.map((item, index) => ({ ...item, mode: deployed.items?.[index]?.mode ?? 0 }));
 }
 
 /** With `keepsModes`, for files that nobody can write to, another checkout of the same files is no change. */
-export function projectedFiles(
-  draft: Draft,
-  files: readonly ProjectFile[],
-  arePrivate: boolean,
-  keepsModes = false,
-): Omit<Volume, 'name'> {
-  const isSecret = arePrivate || draft.context.options.filesAreSecret === true;
+export function projectedFiles(draft: Draft, files: readonly ProjectFile[], keepsModes = false): Omit<Volume, 'name'> {
   const sources = inChunks(files.flatMap(partsOf)).map((chunk): VolumeProjection => {
-    const content: { data?: Record<string, string>; binaryData?: Record<string, string> } = {};
+    const data: Record<string, string> = {};
     const own = chunk.map(({ path, content: bytes, mode }, index): KeyToPath => {
       const key = `${index}-${posix
         .basename(path)
         .replaceAll(/[^\w.-]/g, '_')
         .slice(0, 40)}`;
-      if (isSecret) (content.data ??= {})[key] = bytes.toString('base64');
-      else if (isUtf8(bytes) && !bytes.includes(0)) (content.data ??= {})[key] = bytes.toString();
-      else (content.binaryData ??= {})[key] = bytes.toString('base64');
+      data[key] = bytes.toString('base64');
       return { key, path, mode };
     });
-    const name = draft.addData(isSecret ? 'Secret' : 'ConfigMap', 'files', content);
+    const name = draft.addData('files', data);
     const items = (keepsModes && deployedItems(draft, name, own)) || own;
-    return isSecret ? { secret: { name, items } } : { configMap: { name, items } };
+    return { secret: { name, items } };
   });
   return { projected: { sources } };
 }

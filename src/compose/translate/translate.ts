@@ -20,6 +20,7 @@ import { warnOfDroppedClaims } from './dropped-claims.js';
 import { NEW_PROJECT } from './exposure.js';
 import { Field } from './field.js';
 import { FilledClaims } from './filled-claims.js';
+import { addHiddenWords } from './hidden-values.js';
 import { addImage, type ImageWish } from './images.js';
 import { reportLeftovers } from './leftovers.js';
 import { hasNeighbours, membershipOf, sharedNetworksOf, type SharedNetwork } from './membership.js';
@@ -49,7 +50,7 @@ export interface ServicePlan {
   /** The service's name in the file. The plan includes the services that share its network. */
   readonly name: string;
   readonly workload: KubeObject;
-  /** The service's ConfigMaps, Secrets, Services, Ingress and NetworkPolicy. */
+  /** The service's Secrets, Services, Ingress and NetworkPolicy. */
   readonly objects: readonly KubeObject[];
   readonly dependencies: readonly Dependency[];
   /** Docker would leave it stopped after an exit with 0. */
@@ -66,6 +67,8 @@ export interface ServicePlan {
   readonly unnamedPaths: readonly string[];
   /** Without a restart policy, Docker would leave the service stopped after a failure. */
   readonly hasRestartPolicy: boolean;
+  /** The hash of its definition as releases up to 0.5.0 noted it, which covered its commands and labels. */
+  readonly wholeDefinition?: string;
   /** Present only in a restored copy: what the service would share with the original. */
   readonly shared?: readonly string[];
 }
@@ -193,6 +196,7 @@ function draftAll(context: Context, dependencies: Dependencies, builds: readonly
     filled.addTo(draft);
     const unhealthySeconds = addProbes(draft, reach, isAwaited('service_healthy'));
     adviseHealthCheck(draft);
+    addHiddenWords(draft);
     if (host) checkGuest(draft, host);
     host?.guests.push(draft);
     return { draft, image, aliases, unhealthySeconds, ...membership, ...reach };

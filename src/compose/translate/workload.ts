@@ -7,6 +7,7 @@ import type { Deployment } from '../../api/types/apps-v1.js';
 import type { PodSpec } from '../../api/types/core-v1.js';
 import type { Draft } from './draft.js';
 import type { Field } from './field.js';
+import { isShownLabel } from './hidden-values.js';
 import { imageRecord } from './images.js';
 import { EMPTY_DIRECTORIES_ANNOTATION, IMAGES_ANNOTATION, shortHash, VERSION_ANNOTATION } from './names.js';
 import { getsEmptyDirectories } from './project-files.js';
@@ -24,11 +25,13 @@ export interface Workload {
 /** How long a new pod must stay up before an old one is stopped. */
 const STEADY_SECONDS = 2;
 
-/** Docker's labels hold any text, so they become annotations. */
-function annotationsOf(...fields: Field[]): Record<string, string> {
+/** Docker's labels hold any text, so those that are shown become annotations. */
+function annotationsOf(draft: Draft, ...fields: Field[]): Record<string, string> {
   const annotations = new Map<string, string>();
   for (const [key, value] of fields.flatMap((field) => field.entries())) {
-    if (qualifiedName(key.toLowerCase()).length === 0) annotations.set(key, value.text() ?? '');
+    const text = value.text() ?? '';
+    if (!isShownLabel(draft, key)) continue;
+    if (qualifiedName(key.toLowerCase()).length === 0) annotations.set(key, text);
     else if (!key.startsWith('traefik.')) value.warn('it is left out: the key is not valid in Kubernetes');
   }
   return Object.fromEntries(annotations);
@@ -100,11 +103,11 @@ export function workloadOf(draft: Draft): Workload {
   const stopsFirst = !isJob && mustStopFirst(draft);
   // Nothing fences such a pod, so it goes on working on a machine that is only cut off.
   if (!isJob && mode !== 'global' && !stopsFirst && isSingleton(draft)) draft.pod.tolerations = patientTolerations();
-  const template = templateOf(draft, { ...annotationsOf(...written), ...draft.podAnnotations });
+  const template = templateOf(draft, { ...annotationsOf(draft, ...written), ...draft.podAnnotations });
   const records = members.flatMap(({ key, image }) => (image ? [[key, imageRecord(image)] as const] : []));
   const images = { [IMAGES_ANNOTATION]: JSON.stringify(Object.fromEntries(records)) };
   const notes = {
-    ...annotationsOf(...members.map((one) => one.service.get('deploy').get('labels'))),
+    ...annotationsOf(draft, ...members.map((one) => one.service.get('deploy').get('labels'))),
     ...images,
     ...(getsEmptyDirectories(draft) && { [EMPTY_DIRECTORIES_ANNOTATION]: 'true' }),
   };

@@ -5,6 +5,8 @@ import { SERVICE_LABEL } from '../../api/skein/compose-labels.js';
 import {
   DESCRIPTION,
   descriptionOf,
+  DETAILS_KEY,
+  detailsIn,
   isSameProject,
   mayObserve,
   MEMBER,
@@ -15,7 +17,7 @@ import {
   type NamespaceLookup,
 } from '../../api/skein/compose-networks.js';
 import type { Replica } from '../../api/skein/compose-replicas.js';
-import type { Pod } from '../../api/types/core-v1.js';
+import type { Pod, Secret } from '../../api/types/core-v1.js';
 
 export interface Container extends Description, Replica {
   readonly id: string;
@@ -45,6 +47,7 @@ export interface Viewer {
 export interface World {
   readonly services: readonly KubeObject[];
   readonly namespaceOf: NamespaceLookup;
+  readonly secretOf?: (namespace: string, name: string) => Secret | undefined;
   readonly replicasOf: (service: KubeObject) => readonly Replica[];
 }
 
@@ -72,6 +75,17 @@ function meeting(pod: Pod, joined: ReadonlySet<string>, service: KubeObject, { n
   return networks.length > 0 ? networks : undefined;
 }
 
+/** Undefined while the description's Secret is missing. `characters` counts what is in that. */
+function describe(service: KubeObject, { secretOf }: World) {
+  const description = descriptionOf(service);
+  if (description?.secret === undefined) return description && { description, characters: 0 };
+  const secret = secretOf?.(service.metadata.namespace ?? '', description.secret);
+  const details = secret && detailsIn(secret);
+  if (!details) return undefined;
+  const characters = Buffer.byteLength(secret.data?.[DETAILS_KEY] ?? '', 'base64');
+  return { description: { ...description, labels: details.labels, env: details.env }, characters };
+}
+
 export function containersFor(viewer: Viewer, world: World): { containers: Container[]; oversized: string[] } {
   const { pod, address } = viewer;
   const self = world.services.find(
@@ -85,15 +99,16 @@ export function containersFor(viewer: Viewer, world: World): { containers: Conta
     if (oversized.has(namespace)) continue;
     const isObserved = viewer.service !== undefined && mayObserve(viewer.service, service);
     const networks = meeting(pod, joined, service, world) ?? (isObserved ? [] : undefined);
-    const description = networks && descriptionOf(service);
-    if (!networks || !description) continue;
+    const described = networks && describe(service, world);
+    if (!networks || !described) continue;
+    const { description, characters } = described;
     const replicas = [...world.replicasOf(service)];
     if (service === self && address && !replicas.some((one) => one.address === address))
       replicas.push({ address, isReady: true, pod: pod.metadata.name, node: pod.spec?.nodeName });
     const group = groups.get(namespace) ?? { count: 0, characters: 0, containers: [] };
     groups.set(namespace, group);
     group.count += replicas.length;
-    group.characters += replicas.length * `${annotations[DESCRIPTION]}${annotations[MEMBER]}`.length;
+    group.characters += replicas.length * (characters + `${annotations[DESCRIPTION]}${annotations[MEMBER]}`.length);
     if (group.count > NAMESPACE_LIMITS.containers || group.characters > NAMESPACE_LIMITS.characters) {
       oversized.add(namespace);
       groups.delete(namespace);

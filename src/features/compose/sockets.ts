@@ -4,10 +4,10 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { keyOf, type KubeObject } from '../../api/object.js';
-import { ENDPOINTSLICES, NAMESPACES, SERVICES } from '../../api/resource.js';
+import { ENDPOINTSLICES, NAMESPACES, SECRETS, SERVICES } from '../../api/resource.js';
 import { PROJECT_LABEL } from '../../api/skein/compose-labels.js';
 import { composeServiceKeys, replicasOf } from '../../api/skein/compose-replicas.js';
-import type { Namespace } from '../../api/types/core-v1.js';
+import type { Namespace, Secret } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Cancel } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
@@ -39,6 +39,7 @@ const MAX_SOCKETS_OF_POD = 8;
 export class DockerSockets {
   private readonly services: SealedInformer<KubeObject>;
   private readonly slices: SealedInformer<EndpointSlice>;
+  private readonly secrets: SealedInformer<Secret>;
   private readonly namespaces: Informer<Namespace>;
   /** The servers by their directories. */
   private readonly servers = new Map<string, SocketServer>();
@@ -66,6 +67,7 @@ export class DockerSockets {
         indexes: { service: composeServiceKeys },
       }),
     );
+    this.secrets = sealedInformer(new Informer(deps, SECRETS, { labelSelector }));
     this.namespaces = new Informer(deps, NAMESPACES);
     const changed = () => this.changed();
     for (const informer of this.informers) informer.addHandler({ onUpsert: changed, onDelete: changed });
@@ -98,7 +100,7 @@ export class DockerSockets {
   }
 
   private get informers() {
-    return [this.services, this.slices, this.namespaces];
+    return [this.services, this.slices, this.secrets, this.namespaces];
   }
 
   private containersOf(uid: string): Promise<string[]> {
@@ -133,6 +135,7 @@ export class DockerSockets {
           {
             services: own,
             namespaceOf: (name) => this.namespaces.get('', name),
+            secretOf: (namespace, name) => this.secrets.get(namespace, name),
             replicasOf: (service) => replicasOf(this.slices.byIndex('service', keyOf(service))),
           },
         ),

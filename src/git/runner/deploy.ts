@@ -123,12 +123,7 @@ class Attempt {
     const source: Source = {
       project,
       translate: (options, warn = () => undefined) =>
-        translate(
-          project,
-          files,
-          { namespace, storageClass, filesAreSecret: files.secrets.size > 0, ...options },
-          warn,
-        ),
+        translate(project, files, { namespace, storageClass, ...options }, warn),
       build: (wanted) => this.build(builds.filter(({ service }) => wanted.some((one) => one.service === service))),
     };
     const session = this.session();

@@ -13,6 +13,7 @@ import { NOTE, specHash } from './container-notes.js';
 import { containerResources } from './container-resources.js';
 import { giveToOwner } from './directory-owners.js';
 import { ContainerConfigError, environmentOf, expand, expandAll, type Environment } from './environment.js';
+import { withoutWords } from './hidden-words.js';
 import type { Action } from './plan.js';
 import { IMAGE_VOLUMES_NOTE } from '../images/image-collector.js';
 import { publicImageId } from '../images/reference.js';
@@ -48,7 +49,8 @@ export async function containerConfig(context: ConfigContext): Promise<Container
   const namedUser = containerAnnotation(pod.metadata, IMAGE_USER, spec.name) || undefined;
   const identity = { user: namedUser ?? image.user };
   verifyNonRoot(pod, spec, identity);
-  const env = await environmentOf(pod, spec, context.objects, context.facts, context.volumes);
+  const known = await environmentOf(pod, spec, context.objects, context.facts, context.volumes);
+  const { env, notes } = withoutWords(spec, known);
   const mountedImages = Array.from(context.imageVolumes?.values() ?? [], ({ id }) => id);
   const message = await messageFile(context);
   const fsGroup = pod.spec?.securityContext?.fsGroup;
@@ -60,8 +62,8 @@ export async function containerConfig(context: ConfigContext): Promise<Container
     attempt: start.attempt,
     imageId: image.id,
     image: spec.image ?? '',
-    command: nonEmpty(expandAll(spec.command ?? [], env)),
-    args: nonEmpty(expandAll(spec.args ?? [], env)),
+    command: nonEmpty(expandAll(spec.command ?? [], known)),
+    args: nonEmpty(expandAll(spec.args ?? [], known)),
     workingDir: spec.workingDir || undefined,
     env,
     mounts: [...(await mountsOf(context, env)), message.mount],
@@ -85,6 +87,7 @@ export async function containerConfig(context: ConfigContext): Promise<Container
     tty: spec.tty ?? false,
     labels: {},
     annotations: {
+      ...notes,
       [NOTE.specHash]: specHash(spec),
       [NOTE.imageId]: publicImageId(image, spec.image ?? ''),
       [NOTE.backoffMs]: String(start.backoffMs),

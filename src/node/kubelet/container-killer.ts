@@ -76,6 +76,7 @@ export class ContainerKiller {
         pod: state.pod,
         spec: spec ?? { name: container.name },
         containerId: container.id,
+        notes: container.annotations,
         podIp: state.pod.status?.podIP ?? '',
         source: this.deps.probeSource?.(state.uid),
         timeoutMs: graceSeconds * 1000,

@@ -13,6 +13,8 @@ export const NOTE = {
   messagePolicy: 'skein.dev/termination-message-policy',
   graceSeconds: 'skein.dev/grace-seconds',
   preStop: 'skein.dev/pre-stop',
+  /** The hidden words of its probes and hooks, as a JSON object. */
+  words: 'skein.dev/words',
   /** The image by its digest, as the status shows it. */
   imageId: 'skein.dev/image-id',
   /** The requests and limits that it was created with. */

@@ -24,6 +24,7 @@ import { containerConfig } from './container-config.js';
 import { NOTE } from './container-notes.js';
 import { needsPodCgroup, podCgroupLimits } from './container-resources.js';
 import { ContainerConfigError } from './environment.js';
+import type { Notes } from './hidden-words.js';
 import { runHook } from './hooks.js';
 import type { Action } from './plan.js';
 import { unsupportedFeature } from './node-features.js';
@@ -202,8 +203,9 @@ export class ContainerStarter {
       return this.failed(state, spec.name, IMAGE_INSPECTED, report, INSPECTION_RETRY);
     }
     let id: string;
+    let notes: Notes;
     try {
-      id = await this.create(state, start, image, imageVolumes);
+      ({ id, notes } = await this.create(state, start, image, imageVolumes));
     } catch (error) {
       const config = error instanceof ContainerConfigError || error instanceof VolumeError;
       const reason = config ? 'CreateContainerConfigError' : 'CreateContainerError';
@@ -226,7 +228,7 @@ export class ContainerStarter {
       this.deps.event(state.pod, 'Warning', 'Failed', `Error: ${errorText(error)}`, spec.name);
       return;
     }
-    await this.postStart(state, start, id);
+    await this.postStart(state, start, id, notes);
   }
 
   /** The volumes again: what came from API objects may have changed. Failures are tried again with the next refresh. */
@@ -352,7 +354,7 @@ export class ContainerStarter {
     start: Start,
     image: Image,
     imageVolumes: ReadonlyMap<string, Image>,
-  ): Promise<string> {
+  ): Promise<{ id: string; notes: Notes }> {
     const { pod } = state;
     // Ephemeral containers come after admission, and the node may have had another runtime then.
     const unsupported = unsupportedFeature(withOnly(pod, start.spec), this.deps.runtime);
@@ -380,7 +382,8 @@ export class ContainerStarter {
     };
     const warn = (message: string) => this.deps.event(pod, 'Warning', 'RuntimeWarning', message, config.name);
     const { runtime, devices, slots } = this.deps;
-    return runtime.createContainer(devices ? await slots.waitFor(devices.configure(pod, config)) : config, warn);
+    const whole = devices ? await slots.waitFor(devices.configure(pod, config)) : config;
+    return { id: await runtime.createContainer(whole, warn), notes: config.annotations };
   }
 
   /** The container that an ephemeral container targets (`kubectl debug --target`). */
@@ -402,7 +405,7 @@ export class ContainerStarter {
     return this.deps.volumes.write(state.uid, 'etc-hosts', text, 0o644);
   }
 
-  private async postStart(state: PodState, { spec }: Start, id: string): Promise<void> {
+  private async postStart(state: PodState, { spec }: Start, id: string, notes: Notes): Promise<void> {
     const handler = spec.lifecycle?.postStart;
     if (!handler) return;
     const hook = runHook(handler, {
@@ -411,6 +414,7 @@ export class ContainerStarter {
       pod: state.pod,
       spec,
       containerId: id,
+      notes,
       podIp: newestSandbox(state.observed)?.ips[0] ?? this.deps.node.hostIps[0] ?? '',
       source: this.deps.probeSource?.(state.uid),
       timeoutMs: undefined,

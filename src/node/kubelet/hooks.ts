@@ -7,6 +7,7 @@ import type { Container as ContainerSpec, LifecycleHandler, Pod } from '../../ap
 import type { ProbeAnswer } from '../probes/checks.js';
 import { getHttp, httpTarget } from '../probes/http-check.js';
 import type { Runtime } from '../runtime/runtime.js';
+import { commandIn, type Notes } from './hidden-words.js';
 
 /** Output of a command kept for messages, in bytes. */
 const MAX_OUTPUT = 10 * 1024;
@@ -118,6 +119,8 @@ export interface HookContext {
   readonly pod: Pod;
   readonly spec: ContainerSpec;
   readonly containerId: string;
+  /** The container's annotations. */
+  readonly notes?: Notes;
   readonly podIp: string;
   /** The local address of connections to the pod. */
   readonly source?: string | undefined;
@@ -134,7 +137,8 @@ export async function runHook(handler: LifecycleHandler, context: HookContext): 
   try {
     if (handler.exec) {
       const command = handler.exec.command ?? [];
-      const { exitCode, output } = await runCommand(runtime, clock, containerId, command, timeoutMs);
+      const words = commandIn(context.notes, command);
+      const { exitCode, output } = await runCommand(runtime, clock, containerId, words, timeoutMs);
       if (exitCode === 0) return undefined;
       const shown = command.join(' ');
       return exitCode === undefined

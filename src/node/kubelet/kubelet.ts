@@ -27,6 +27,7 @@ import { PodVolumes, type PodFiles } from '../volumes/mounts/pod-volumes.js';
 import { ServiceAccountTokens } from '../volumes/mounts/service-account-tokens.js';
 import { StorageOperations } from '../volumes/storage-operations.js';
 import { deadContainers } from './eviction/dead-containers.js';
+import { commandIn } from './hidden-words.js';
 import { execAnswer, runCommand } from './hooks.js';
 import type { KubeletDeps, KubeletOptions } from './kubelet-deps.js';
 import { KubeletMetrics, type SyncKind } from './kubelet-metrics.js';
@@ -97,8 +98,8 @@ export class Kubelet implements Service {
     this.prober = new Prober({
       clock,
       probeSource,
-      exec: (id, command, timeoutMs) =>
-        execAnswer(runCommand(runtime, clock, id, command, timeoutMs, { sinceBegun: true }), command),
+      exec: (id, command, timeoutMs, notes) =>
+        execAnswer(runCommand(runtime, clock, id, commandIn(notes, command), timeoutMs, { sinceBegun: true }), command),
       event: (pod, container, type, reason, message) => event(pod, type, reason, message, container),
       isFrozen: async (pod) => (await deps.claims?.isFrozen?.(pod)) === true,
       onChange: again,

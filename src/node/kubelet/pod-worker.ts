@@ -314,6 +314,7 @@ export class PodWorker {
           id: container.id,
           startedAtMs: container.startedAtMs,
           spec,
+          notes: container.annotations,
           // The status calls a waking container ready whatever its probes say.
           before: same && !isDormant(sleep) ? { started: before.started === true, ready: before.ready } : undefined,
           isAwaited: isDormant(sleep),

@@ -26,6 +26,8 @@ export interface ProbedContainer {
   readonly id: string;
   readonly startedAtMs: number;
   readonly spec: ContainerSpec;
+  /** The container's annotations, which are passed on to `exec`. */
+  readonly notes?: Readonly<Record<string, string>>;
   /** What was reported of this very container before this process started. */
   readonly before: { readonly started: boolean; readonly ready: boolean } | undefined;
   /** Connections wait for this container, which wakes from sleep. */
@@ -35,7 +37,12 @@ export interface ProbedContainer {
 export interface ProberDeps {
   readonly clock: Clock;
   /** Runs a command in a container; the answer after its exit code. */
-  readonly exec: (containerId: string, command: readonly string[], timeoutMs: number) => Promise<ProbeAnswer>;
+  readonly exec: (
+    containerId: string,
+    command: readonly string[],
+    timeoutMs: number,
+    notes: ProbedContainer['notes'],
+  ) => Promise<ProbeAnswer>;
   readonly event: (pod: Pod, container: string, type: 'Warning', reason: string, message: string) => void;
   /** Whether the node has frozen containers of the pod. Its probes then keep their results. */
   readonly isFrozen?: (pod: Pod) => Promise<boolean>;
@@ -258,7 +265,7 @@ export class Prober {
     const { clock } = this.deps;
     const timeoutMs = (probe.timeoutSeconds ?? 1) * 1000;
     const { exec, httpGet, tcpSocket, grpc } = probe;
-    if (exec) return this.deps.exec(container.id, exec.command ?? [], timeoutMs);
+    if (exec) return this.deps.exec(container.id, exec.command ?? [], timeoutMs, container.notes);
     const source = this.deps.probeSource?.(pod.metadata.uid);
     if (httpGet) {
       const target = httpTarget(httpGet, container.spec, pod, podIp, source);

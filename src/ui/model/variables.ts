@@ -1,4 +1,5 @@
 /** The environment variables of a project's services. */
+import { revealed, WORD_PREFIX, wordsSecretOf } from '../../api/skein/hidden-words.js';
 import { templateOf, type WorkloadObject } from '../../api/summaries/workload-state.js';
 import type { Secret } from '../../api/types/core-v1.js';
 
@@ -18,11 +19,14 @@ export function variablesOf(workloads: readonly WorkloadObject[], secrets: reado
     const { initContainers = [], containers = [] } = templateOf(workload)?.spec ?? {};
     for (const { name: service, envFrom = [], env = [] } of [...initContainers, ...containers]) {
       const values = new Map<string, string>();
-      for (const { secretRef, prefix = '' } of envFrom)
+      const words = dataOf.get(wordsSecretOf({ envFrom }));
+      const wordOf = (key: string) => words?.[key] && decoded(words[key]);
+      for (const { secretRef, prefix = '' } of envFrom.filter((one) => one.prefix !== WORD_PREFIX))
         for (const [name, value] of Object.entries(dataOf.get(secretRef?.name) ?? {}))
           values.set(prefix + name, decoded(value));
       // A pod's own variables take precedence, and write a dollar sign as two.
-      for (const { name, value = '', valueFrom } of env) if (!valueFrom) values.set(name, value.replaceAll('$$', '$'));
+      for (const { name, value = '', valueFrom } of env)
+        if (!valueFrom) values.set(name, revealed([value.replaceAll('$$', '$')], wordOf).join());
       if (values.size > 0)
         services.set(
           service,

@@ -155,7 +155,9 @@ describe('the operation of a Compose project', function () {
     await until(async () => (await lastMode()) === 'mode first');
     assert.match(await must('rollback -p shop'), /^delete deployment\/worker$/m);
     await until(async () => (await lastMode()) === 'mode second');
-    const files = (await list('configmaps')).flatMap(({ binaryData }) => Object.values(binaryData ?? {}));
+    const files = (await list('secrets'))
+      .filter(({ metadata }) => metadata.name.includes('-files-'))
+      .flatMap(({ data }) => Object.values(data ?? {}));
     assert.deepEqual(files, [blob.toString('base64')]);
     assert.equal((await names('secrets')).filter((name) => name.startsWith('shop.version.')).length, 3);
   });

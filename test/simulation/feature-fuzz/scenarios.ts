@@ -144,7 +144,7 @@ const compose = (world: FeatureWorld): Scenario => ({
       containersFor(
         { pod, container: 'c', id: undefined, address: undefined },
         {
-          services: describedServices(world.peer.replica, [pod], tenants).map(([, service]) => service),
+          services: describedServices(world.peer.replica, [pod], tenants).flatMap(([, service]) => service ?? []),
           namespaceOf: (name) => world.find(kinds.NAMESPACES, name),
           replicasOf: () => replicas,
         },

@@ -430,8 +430,10 @@ describe('the plan of a Compose command', function () {
     writeFileSync(join(stage.dir, 'a/app.conf'), 'two');
     assert.equal(await effectOf('restart'), '-app +app');
     assert.deepEqual(
-      (await list(CONFIGMAPS)).flatMap(({ data }) => Object.values(data)),
-      ['two'],
+      (await list(kinds.SECRETS))
+        .filter(({ metadata }) => metadata.name.includes('-files-'))
+        .flatMap(({ data }) => Object.values(data)),
+      [btoa('two')],
     );
     write({ app: { ...app, environment: ['A=b'] } });
     assert.match(await must('restart'), /skein up applies the changes to its variables/);
@@ -516,7 +518,9 @@ describe('the plan of a Compose command', function () {
           if (place === 'first') assert.match((await cli('up', place)).err, /worker loses what it wrote to its copy/);
           const text = await must('up --accept', place);
           // The writable file gets a claim, which must be on the machine of the Job's other claims.
-          const replaced = place === 'first' ? ['+app', '+worker', '-app', '-worker'] : [];
+          // The other services are replaced once, because their commands go into Secrets.
+          const services = ['app', ...(release === '400d1ee9' ? [] : ['bare', 'nested']), 'worker'];
+          const replaced = place === 'first' ? ['+', '-'].flatMap((sign) => services.map((one) => sign + one)) : [];
           assert.deepEqual(stage.history.toSorted(), replaced, text);
         }
         const kept = (all: string[]) => all.filter((one) => !one.startsWith('/state,')).sort();

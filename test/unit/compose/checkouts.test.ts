@@ -20,7 +20,7 @@ describe('a project that is deployed again', () => {
     function modeAfter(mode: number): number {
       const compose = file('volumes: ["./a:/a:ro"]');
       const itemOf = (one: ReturnType<typeof translated>) =>
-        one.pod('db').volumes[0].projected.sources[0].configMap.items[0];
+        one.pod('db').volumes[0].projected.sources[0].secret.items[0];
       const before = translated(compose, { a: 'text' });
       itemOf(before).mode = mode;
       return itemOf(translated(compose, { a: 'text' }, { existing: before.objects })).mode;

@@ -426,7 +426,7 @@ volumes: {a: , b: }`;
       const result = translated(both, { 'media/index': 'a' });
       assert.deepEqual(mountsOf(result, 'reader'), ['/media media', '/media/new media-new']);
       assert.deepEqual(
-        result.pod('reader').volumes[0].projected.sources[0].configMap.items.map(({ path }: Json) => path),
+        result.pod('reader').volumes[0].projected.sources[0].secret.items.map(({ path }: Json) => path),
         ['index', 'new/.keep'],
       );
     });

@@ -57,7 +57,11 @@ describe('an everyday Compose file', () => {
   });
 
   it('reads labels from files, below those of the service', () => {
-    const { workload } = translated(app('label_file: labels, labels: [b=3]'), { labels: 'b=2\nc=${b}x\n' });
+    const { workload } = translated(
+      app('label_file: labels, labels: [b=3]'),
+      { labels: 'b=2\nc=${b}x\n' },
+      { isExported: true },
+    );
     const { b, c } = workload('app').spec.template.metadata.annotations;
     assert.deepEqual([b, c], ['3', '2x']);
   });
@@ -83,7 +87,7 @@ describe('an everyday Compose file', () => {
         files.stat(path) && { ...files.stat(path)!, mode: path.endsWith('/open') ? 0o777 : 0o755 };
       const { services } = translate(project, { ...files, stat: withMode }, { namespace: 'shop' }, warn);
       const { template } = services[0]!.workload.spec as Json;
-      const items: Json[] = template.spec.volumes[0].projected.sources[0].configMap.items;
+      const items: Json[] = template.spec.volumes[0].projected.sources[0].secret.items;
       const root = await mkdtemp(join(tmpdir(), 'skein-copy-'));
       try {
         const copy = join(root, 'copy');

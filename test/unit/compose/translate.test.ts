@@ -32,9 +32,11 @@ describe('translating a Compose project', () => {
     ]);
   });
 
-  it('keeps dollar signs from the kubelet', () => {
+  it('keeps dollar signs from the kubelet in manifests', () => {
     const { args, env } = translated(
       web('command: [echo, "$$(A) $$$$ $$A"]', 'environment: {"a b": "$$(A)"}'),
+      {},
+      { isExported: true },
     ).container('web');
     assert.deepEqual(
       [args[1], env[0].value].map((text) => expand(text, () => 'expanded')),
@@ -61,7 +63,7 @@ describe('translating a Compose project', () => {
           .filter((one, index) => one.metadata.name !== live[index].metadata.name)
           .map(({ kind }) => kind);
       assert.deepEqual(objects('1', 'x', after(live, 2)), live);
-      assert.deepEqual([renamed('2', 'x'), renamed('1', 'y')], [['Secret'], ['ConfigMap']]);
+      assert.deepEqual([renamed('2', 'x'), renamed('1', 'y')], [['Secret'], ['Secret']]);
     });
   });
 
@@ -116,10 +118,10 @@ describe('translating a Compose project', () => {
   it('splits directories and files over several objects, up to a limit', () => {
     const compose = web('volumes: [./site:/site:ro]');
     const big = 'x'.repeat(600_000);
-    assert.equal(translated(compose, { 'site/a': big, 'site/b/c': big }).all('ConfigMap').length, 2);
+    assert.equal(translated(compose, { 'site/a': big, 'site/b/c': big }).all('Secret').length, 2);
     const { sources } = translated(compose, { 'site/a': big + big }).pod('web').volumes[0].projected;
     assert.deepEqual(
-      sources.map(({ configMap }: Json) => configMap.items[0].path),
+      sources.map(({ secret }: Json) => secret.items[0].path),
       ['a', 'a.skein-part-1'],
     );
     assert.throws(

@@ -27,7 +27,7 @@ describe('a Compose project on Windows', () => {
       it(`is named after ${directory}, and copies ${source}`, () => {
         const { project, text, warnings } = onWindows(mounting(source), directory);
         assert.equal(project.name, 'shop');
-        assert.match(text, /welcome/);
+        assert.ok(text.includes(btoa('welcome')));
         assert.doesNotMatch(warnings.join(), /does not exist/);
       });
     }

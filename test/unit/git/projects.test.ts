@@ -207,7 +207,7 @@ describe('a preview', () => {
       '.env.preview': 'URL=web-${SKEIN_PREVIEW}',
       'compose.preview.yaml': 'services: {seed: {image: a, command: "${URL}"}}',
     });
-    assert.match(JSON.stringify(objects), /web-fix\.try\.test/);
+    assert.ok(JSON.stringify(objects).includes(btoa('web-fix.try.test')));
   });
 
   it("has none of production's values in an env_file, a mount or a build", async () => {

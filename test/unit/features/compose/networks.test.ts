@@ -29,6 +29,10 @@ const projectOf = (namespace: keyof typeof SERVICES_OF) =>
     { namespace },
   );
 const services = () => (['edge', 'wiki', 'stranger'] as const).flatMap((name) => projectOf(name).all('Service'));
+const secretOf = (namespace: string, name: string) =>
+  projectOf(namespace as keyof typeof SERVICES_OF)
+    .all('Secret')
+    .find(({ metadata }) => metadata.name === name);
 const namespaceOf = (name: string) => ({ metadata: { name, labels: name === 'stranger' ? {} : EDGE } });
 
 function podOf(namespace: keyof typeof SERVICES_OF, service: string): Json {
@@ -43,7 +47,7 @@ function viewOf(namespace: keyof typeof SERVICES_OF, container: string, inWiki =
       isReady: true,
     }));
   const viewer = { pod: podOf(namespace, container), container, id: undefined, address };
-  return containersFor(viewer, { services: services(), namespaceOf, replicasOf }).containers;
+  return containersFor(viewer, { services: services(), namespaceOf, replicasOf, secretOf }).containers;
 }
 
 describe('the shared networks of Compose projects', () => {

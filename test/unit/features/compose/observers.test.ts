@@ -16,11 +16,13 @@ function outcomeOf(options: string, observers: string, image = 'a') {
   );
   const shop = translated(`{x-skein: {observers: [${observers}]}, services: {web: {image: a}}}`);
   const services = [monitor, shop].flatMap(({ all }) => all('Service'));
+  const secretOf = (namespace: string, name: string) =>
+    (namespace === 'shop' ? shop : monitor).all('Secret').find((one) => one.metadata.name === name);
   const { metadata, spec } = monitor.workload('eye').spec.template;
   const pod = { metadata: { ...metadata, namespace: 'my-logs' }, spec };
   const { containers } = containersFor(
     { pod, container: 'eye', id: undefined, address: undefined, service: services[0] },
-    { services, namespaceOf: () => undefined, replicasOf: () => [{ address: '10.0.0.1', isReady: true }] },
+    { services, secretOf, namespaceOf: () => undefined, replicasOf: () => [{ address: '10.0.0.1', isReady: true }] },
   );
   const sources: Json = {
     lookup: {
