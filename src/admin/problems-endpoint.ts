@@ -3,6 +3,7 @@ import type { Problem, ProblemList } from '../api/problems/problem.js';
 import {
   DEPLOYMENTS,
   EVENTS,
+  INGRESSES,
   JOBS,
   NODES,
   PERSISTENTVOLUMECLAIMS,
@@ -18,6 +19,7 @@ const MAX_LISTED = 500;
 
 const RESOURCES = new Map<string, ResourceRef>([
   ['Deployment', DEPLOYMENTS],
+  ['Ingress', INGRESSES],
   ['Job', JOBS],
   ['PersistentVolumeClaim', PERSISTENTVOLUMECLAIMS],
   ['Secret', SECRETS],

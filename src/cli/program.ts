@@ -130,6 +130,7 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
       summary: 'Give colleagues and CI access to projects',
       load: () => import('./commands/access.js'),
     },
+    { name: 'host', summary: 'List and move the host names of projects', load: () => import('./commands/host.js') },
     { name: 'login', summary: 'Sign in with an OIDC identity provider', load: () => import('./commands/login.js') },
   ],
   'Back up and restore:': [

@@ -1,10 +1,12 @@
 /**
  * Every node answers challenges for every host, so the ACME server cannot distinguish namespaces. A namespace therefore
- * gets a certificate only for a host that no older object of another namespace serves. Pure.
+ * gets a certificate only for a host that is recorded as its own, or else that no older object of another namespace
+ * serves. Pure.
  */
 import { keyOf, type KubeObject } from '../object.js';
 import type { AnyRoute, Gateway } from '../types/gateway-v1.js';
 import type { Ingress } from '../types/networking-v1.js';
+import type { HostOwners } from './host-record.js';
 
 export type MayUseHost = (namespace: string, host: string) => boolean;
 
@@ -12,8 +14,11 @@ export function hostOwners(
   ingresses: readonly Ingress[],
   gateways: readonly Gateway[],
   routes: readonly AnyRoute[],
+  recorded: HostOwners = new Map(),
 ): MayUseHost {
   const owners = new Map<string, { readonly age: string; readonly namespaces: readonly (string | undefined)[] }>();
+  // Any object of the owner takes the place of this entry.
+  for (const [host, { namespace }] of recorded) owners.set(host, { age: '~', namespaces: [namespace] });
   const claim = (
     object: KubeObject,
     hosts: readonly (string | undefined)[],
@@ -22,6 +27,7 @@ export function hostOwners(
     const age = `${object.metadata.creationTimestamp ?? ''} ${keyOf(object)}`;
     for (const host of hosts) {
       if (!host || (owners.get(host)?.age ?? age) < age) continue;
+      if ((recorded.get(host) ?? object.metadata).namespace !== object.metadata.namespace) continue;
       owners.set(host, { age, namespaces: [object.metadata.namespace, ...others] });
     }
   };

@@ -16,6 +16,7 @@ import { eventProblems } from './events.js';
 import { failoverProblems } from './failovers.js';
 import { isolationProblems, releaseProblems } from './fleet.js';
 import { gitProblems } from './git.js';
+import { hostProblems } from './hosts.js';
 import { machineProblems } from './machines.js';
 import { named, problem, worstFirst, type Problem, type World } from './problem.js';
 import { workloadProblems } from './workloads.js';
@@ -38,6 +39,7 @@ export function allRules(local: Rule = () => []): Rule {
     copies: copyProblems,
     workloads: workloadProblems,
     git: gitProblems,
+    hosts: hostProblems,
     certificates: certificateRule(),
     peer: local,
   };

@@ -9,6 +9,8 @@ import type { ConfigMap } from '../types/core-v1.js';
 export const RUNNER_LABEL = 'git.skein.dev/runner';
 /** On a namespace that a source deploys into, and on what `skein git` has put there: the name of that source. */
 export const SOURCE_LABEL = 'git.skein.dev/source';
+/** Marks a slot, which may be emptied and deleted. The value is its own name, so a restored copy of it is none. */
+export const PREVIEW_LABEL = 'git.skein.dev/preview';
 
 export const runnerNamespace = (source: string): string => `git-${source}`;
 /** The names of the objects in a runner's namespace. */

@@ -1,15 +1,12 @@
 /** Gives namespaces to a source and takes them back. A repository chooses their names, so none is taken unasked. */
 import { isAlreadyExists } from '../../api/errors.js';
 import { CONFIGMAPS, NAMESPACES } from '../../api/resource.js';
-import { REPORT, RUNNER_LABEL, SOURCE_LABEL, type GitSettings } from '../../api/skein/git-sources.js';
+import { PREVIEW_LABEL, REPORT, RUNNER_LABEL, SOURCE_LABEL, type GitSettings } from '../../api/skein/git-sources.js';
 import { unless } from '../../compose/deploy/project-client.js';
 import { CliError } from '../failure.js';
 import { allowPaths, refuseRaisingGrants } from './access.js';
 import { POD_SECURITY, previewLimits, projectRights, type Wanted } from './objects.js';
 import { unlessMissing, type GitSource } from '../../git/source.js';
-
-/** Marks a slot, which may be emptied and deleted. The value is its own name, so a restored copy of it is none. */
-export const PREVIEW_LABEL = 'git.skein.dev/preview';
 
 /** Throws unless the namespace is new, the source's own, or among the `adopted`. */
 export async function checkNamespace(

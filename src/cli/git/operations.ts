@@ -10,6 +10,7 @@ import {
   shortCommit,
   type GitSettings,
   type GitStatus,
+  PREVIEW_LABEL,
 } from '../../api/skein/git-sources.js';
 import { printable } from '../../base/printable.js';
 import { compareText } from '../../base/text-order.js';
@@ -22,7 +23,7 @@ import { columns } from '../printers/columns.js';
 import { jsonText } from '../printers/documents.js';
 import { confirm } from '../service.js';
 import { checkDeployed, FOLLOW_MS, Follower, hasRunner, pausedError, pendingIn } from './follow.js';
-import { deleteAll, namespacesOf, PREVIEW_LABEL, revoke } from './namespaces.js';
+import { deleteAll, namespacesOf, revoke } from './namespaces.js';
 import { clusterRights, needsClusterRights } from './objects.js';
 import { departuresOf, exceptionsOf } from './running.js';
 import { GitSource } from '../../git/source.js';

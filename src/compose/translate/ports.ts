@@ -3,11 +3,12 @@ import { isIP } from 'node:net';
 import { ALL_PORTS, DNS_ALIASES, LOCALHOST_PORTS, PUBLISHED_PORTS } from '../../api/skein/docker-annotations.js';
 import { PUBLIC_PORTS, PUBLISHED_FROM } from '../../api/skein/port-scope.js';
 import type { Service, ServiceSpec } from '../../api/types/core-v1.js';
+import { SHARED_WITH } from '../../api/skein/ingress-annotations.js';
 import type { Ingress } from '../../api/types/networking-v1.js';
 import { quote } from '../problems.js';
 import { MAX_PORTS, portRange } from '../read/short-forms.js';
 import { isHostName, type Discovery, type FoundRoute, type Route } from './discovery.js';
-import { isProxy, socketMountsOf } from './docker-socket.js';
+import { isProxy, namespacesIn, socketMountsOf } from './docker-socket.js';
 import type { Draft } from './draft.js';
 import type { Field } from './field.js';
 import type { Membership } from './membership.js';
@@ -147,10 +148,14 @@ function addIngress(draft: Draft, routes: readonly Route[]): void {
     },
   }));
   const [first] = hosts;
+  const options = draft.service.get('x-skein');
+  const sharing = options.has('shared_with') && {
+    [SHARED_WITH]: namespacesIn(options.get('shared_with'), draft.context).join(),
+  };
   draft.add<Ingress>({
     apiVersion: 'networking.k8s.io/v1',
     kind: 'Ingress',
-    metadata: draft.metadata(draft.name, first ? { 'kubernetes.io/tls-acme': 'true' } : {}),
+    metadata: draft.metadata(draft.name, { ...(first && { 'kubernetes.io/tls-acme': 'true' }), ...sharing }),
     spec: { rules, ...(first ? { tls: [{ hosts, secretName: `${draft.name}-tls` }] } : {}) },
   });
 }

@@ -34,6 +34,7 @@ import { acmeController } from './gateway/acme/controller.js';
 import type { AcmeOptions } from './gateway/acme/orders.js';
 import { gatewayDefinitionsController } from './gateway/definitions/controller.js';
 import { gatewayStatusController, type GatewayOptions } from './gateway/gateway-status.js';
+import { hostRecordController } from './gateway/host-record.js';
 import { ingressStatusController } from './gateway/ingress-status.js';
 import { whileServedElsewhere } from './gateway/served-elsewhere.js';
 import { flowControlController } from './flowcontrol/controller.js';
@@ -162,6 +163,7 @@ function builtIn(options: ControllersOptions): readonly ResourceRef[] {
 
 const routingControllers = (deps: SharedDeps, { gateways, acme }: ControllersOptions): Service[] => [
   ingressStatusController(deps),
+  hostRecordController(deps, gateways !== undefined),
   ...(gateways ? [gatewayDefinitionsController(deps), gatewayStatusController(deps, gateways)] : []),
   ...(acme ? [acmeController(deps, acme)] : []),
 ];

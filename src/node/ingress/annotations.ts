@@ -3,11 +3,10 @@
  * `ingress.skein.dev/…`) to {@link RouteOptions}. Annotations that only tune nginx are ignored; unsupported ones are
  * reported.
  */
+import { isFalse, isTrue, listOf } from '../../api/skein/ingress-annotations.js';
 import { canonicalNetwork, isHostname } from './emitter.js';
 import { readForwardAuth, type ForwardAuthPolicy } from './forward-auth-annotations.js';
 import type { RouteOptions } from './routes.js';
-
-const PREFIXES = ['ingress.skein.dev/', 'nginx.ingress.kubernetes.io/'];
 
 /** Tuning of nginx itself: HAProxy does it, or needs none. */
 const WITHOUT_EFFECT = new Set([
@@ -73,28 +72,6 @@ const PROTECTING = new Set([
   'allowlist-source-range',
   'denylist-source-range',
 ]);
-
-/** Annotations by their names without the prefix. */
-export function ingressAnnotations(annotations: Readonly<Record<string, string>> = {}): ReadonlyMap<string, string> {
-  const found = new Map<string, string>();
-  for (const prefix of PREFIXES.toReversed()) {
-    for (const [key, value] of Object.entries(annotations)) {
-      if (key.startsWith(prefix)) found.set(key.slice(prefix.length), value.trim());
-    }
-  }
-  return found;
-}
-
-/** The spellings that ingress-nginx accepts, which are those of Go's `strconv.ParseBool`. */
-export const isTrue = (value: string | undefined): boolean => /^(?:1|t|T|true|True|TRUE)$/.test(value ?? '');
-export const isFalse = (value: string | undefined): boolean => /^(?:0|f|F|false|False|FALSE)$/.test(value ?? '');
-
-/** The items of a comma-separated list, which may span lines. */
-export const listOf = (text: string): string[] =>
-  text
-    .split(',')
-    .map((item) => item.trim())
-    .filter((item) => item !== '');
 
 export interface AnnotationContext extends ForwardAuthPolicy {
   /** The Ingress, whose paths share their rate limits. */

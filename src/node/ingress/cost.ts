@@ -31,7 +31,8 @@ import {
   type ObjectSteps,
   type Suspect,
 } from '../../client/shared-work.js';
-import { asksForAccessControl, ingressAnnotations } from './annotations.js';
+import { ingressAnnotations } from '../../api/skein/ingress-annotations.js';
+import { asksForAccessControl } from './annotations.js';
 import { MAX_ROUTES_PER_OBJECT, type Problem } from './routes.js';
 
 export interface RoutingObjects {

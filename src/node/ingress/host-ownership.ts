@@ -1,13 +1,15 @@
 /**
- * Keeps namespaces from taking each other's hosts. On each port, a host belongs to the namespace of the oldest object
- * that serves it.
+ * Keeps namespaces from taking each other's hosts. A host is served only for its owner (api/gateway/host-record.ts) and
+ * for those that it is shared with. What has no owner, such as the catch-all, goes to the oldest object on each port.
  *
- * Other namespaces may add paths of their own to the host, as in ingress-nginx, unless the owner restricts that with
- * `shared-with`. They cannot replace or shadow an older path, answer ACME challenges, add an alias or default backend,
- * pass TLS through, or replace the certificate. Routes of one Gateway count as one party, because the Gateway's
- * `allowedRoutes` admitted them. Pure.
+ * The others may add paths of their own, as in ingress-nginx. They cannot replace or shadow the owner's or an older
+ * path, answer ACME challenges, add an alias or default backend, pass TLS through, or replace the certificate. Routes
+ * of one Gateway count as one party, because the Gateway's `allowedRoutes` admitted them. Pure.
  */
 import type { Steps } from '../../base/steps.js';
+import { groupBy } from '../../base/group-by.js';
+import { admits, namesCovering, ownerOf, siteOf as recordedSite } from '../../api/gateway/host-record.js';
+import type { HostOwner, HostOwners } from '../../api/gateway/host-record.js';
 import { literalPrefix } from '../../api/gateway/regex.js';
 import { hasAccessControl, oldestFirst } from './routes.js';
 import type { Certificate, Origin, Problem, Route, RoutingTable } from './routes.js';
@@ -30,32 +32,61 @@ interface Claim {
 
 const siteOf = ({ at = '', port, host }: Claim) => `${at} ${port} ${host}`;
 
-/** `a.b.c`, `*.b.c`, `*.c`. */
-function namesCovering(host: string): string[] {
-  const labels = host.split('.');
-  return [host, ...labels.slice(1).map((_, i) => ['*', ...labels.slice(i + 1)].join('.'))];
+export interface Ownership {
+  readonly owners: HostOwners;
+  /** The ports of Ingresses on this node. */
+  readonly webPorts: readonly number[];
+}
+
+const NOT_SHARED = 'the host belongs to another namespace, which does not share it';
+
+function recordedOwner({ owners, webPorts }: Ownership, { host, port }: Claim): HostOwner | undefined {
+  return (webPorts.includes(port) ? ownerOf(owners, host) : undefined) ?? ownerOf(owners, recordedSite(host, port));
+}
+
+const isExcluded = (ownership: Ownership, claim: Claim) =>
+  !admits(recordedOwner(ownership, claim), {
+    namespace: claim.origin.namespace,
+    through: claim.origin.gateway?.split('/')[0],
+  });
+
+/** Among the owner's entries, and among the others, the oldest comes first. */
+function ownersFirst<T extends { readonly origin: Origin }>(
+  entries: readonly T[],
+  ownerFor: (entry: T) => HostOwner | undefined,
+): T[] {
+  const byRole = groupBy(
+    oldestFirst(entries),
+    (one) => (ownerFor(one) ?? one.origin).namespace === one.origin.namespace,
+  );
+  return [...(byRole.get(true) ?? []), ...(byRole.get(false) ?? [])];
+}
+
+/** While the owner does not serve a name, as after `skein down`, its visitors must not reach another's catch-all. */
+function vacantHosts({ owners, webPorts }: Ownership, claims: readonly Claim[]): Claim[] {
+  const byHost = groupBy(claims, ({ host }) => host);
+  return [...owners].flatMap(([site, { namespace }]) => {
+    const [host = '', own] = site.split(':');
+    const ports = own === undefined ? [...webPorts, 80, 443] : [Number(own)];
+    const near = [...namesCovering(host), '*']
+      .flatMap((name) => byHost.get(name) ?? [])
+      .filter(({ port }) => ports.includes(port));
+    if (near.some(({ origin }) => origin.namespace === namespace)) return [];
+    const origin = { owner: `Namespace//${namespace}`, namespace, age: '' };
+    return Array.from(new Set(near.map(({ port }) => port)), (port) => ({ origin, port, host }));
+  });
 }
 
 class Owners {
   private readonly oldest = new Map<string, Origin>();
-  private readonly restrictions = new Map<string, Origin>();
 
   static *of(claims: readonly Claim[]): Steps<Owners> {
     const owners = new Owners();
-    for (const claim of oldestFirst(claims)) {
-      owners.add(claim);
+    for (const claim of claims) {
+      if (!owners.oldest.has(siteOf(claim))) owners.oldest.set(siteOf(claim), claim.origin);
       yield;
     }
     return owners;
-  }
-
-  private add(claim: Claim): void {
-    if (this.isExcluded(claim)) return;
-    const site = siteOf(claim);
-    const owner = this.oldest.get(site) ?? claim.origin;
-    this.oldest.set(site, owner);
-    const restricts = claim.origin.sharedWith !== undefined && isRelated(owner, claim.origin);
-    if (restricts && !this.restrictions.has(site)) this.restrictions.set(site, claim.origin);
   }
 
   /** Whether the host, or else the closest wildcard above it, belongs to another namespace. */
@@ -65,31 +96,24 @@ class Owners {
       .find((one) => one !== undefined);
     return owner !== undefined && !isRelated(owner, claim.origin);
   }
-
-  /** Whether `shared-with` on the host, or on an older wildcard above it, keeps this namespace out. */
-  isExcluded(claim: Claim): boolean {
-    if (this.restrictions.size === 0) return false;
-    return namesCovering(claim.host).some((host) => {
-      const by = this.restrictions.get(siteOf({ ...claim, host }));
-      if (!by || isRelated(by, claim.origin) || by.sharedWith?.includes(claim.origin.namespace)) return false;
-      return host === claim.host || by.age < claim.origin.age;
-    });
-  }
 }
 
-export function* isolateNamespaces(table: RoutingTable): Steps<RoutingTable> {
+export function* isolateNamespaces(table: RoutingTable, ownership: Ownership): Steps<RoutingTable> {
   const problems: Problem[] = [...table.problems];
-  const claims: Claim[] = [
+  const asked: Claim[] = [
     ...table.routes.flatMap(({ origin, host, at, ports }) => ports.map((port) => ({ origin, host, at, port }))),
     ...table.hosts,
     ...table.passthroughs,
   ];
+  const admitted = asked.filter((claim) => !isExcluded(ownership, claim));
+  const vacant = vacantHosts(ownership, admitted);
+  const claims = ownersFirst([...vacant, ...admitted], (claim) => recordedOwner(ownership, claim));
   const owners = yield* Owners.of(claims);
   const hasAddresses = claims.some(({ at }) => at !== undefined);
   const tlsOwners = hasAddresses ? yield* Owners.of(claims.map((claim) => ({ ...claim, at: undefined }))) : owners;
-  const routes = yield* allowedRoutes(table.routes, owners, problems);
+  const routes = yield* allowedRoutes(table.routes, ownership, owners, problems);
   const passthroughs = oldestFirst(table.passthroughs).filter((one) => {
-    if (!tlsOwners.isForeign(one)) return true;
+    if (!isExcluded(ownership, one) && !tlsOwners.isForeign(one)) return true;
     const message = `TLS is not passed through for ${one.host}: the host belongs to another namespace`;
     problems.push({ owner: one.origin.owner, reason: 'RouteNotUsed', message });
     return false;
@@ -98,24 +122,30 @@ export function* isolateNamespaces(table: RoutingTable): Steps<RoutingTable> {
     ...table,
     routes,
     passthroughs,
-    hosts: table.hosts.filter((one) => !owners.isExcluded(one)),
+    hosts: [...table.hosts.filter((one) => !isExcluded(ownership, one)), ...vacant],
     certificates: allowedCertificates(table.certificates, routes, tlsOwners, problems),
     problems,
   };
 }
 
 /** Keeps the order of `routes`, which decides between equal routes of one party. */
-function* allowedRoutes(routes: readonly Route[], owners: Owners, problems: Problem[]): Steps<Route[]> {
+function* allowedRoutes(
+  routes: readonly Route[],
+  ownership: Ownership,
+  owners: Owners,
+  problems: Problem[],
+): Steps<Route[]> {
   const sites = new Map<string, SitePaths>();
   const allowed = new Map<Route, Route>();
-  for (const route of oldestFirst(routes)) {
+  const ownerFor = ({ origin, host, ports: [port = 0] }: Route) => recordedOwner(ownership, { origin, host, port });
+  for (const route of ownersFirst(routes, ownerFor)) {
     yield;
     const { origin, host, at } = route;
     const ports = route.ports.filter((port) => {
       const claim = { origin, host, at, port };
       const paths = sites.get(siteOf(claim)) ?? new SitePaths();
       sites.set(siteOf(claim), paths);
-      const conflict = conflictOf(route, claim, owners, paths);
+      const conflict = isExcluded(ownership, claim) ? NOT_SHARED : conflictOf(route, claim, owners, paths);
       if (conflict === undefined) paths.add(route);
       // Every Ingress with a default backend offers to be the catch-all, and only one can be.
       else if (!(route.implicit && host === '*')) {
@@ -141,7 +171,6 @@ function withoutForeignAcme(route: Route, owners: Owners): Route {
 }
 
 function conflictOf(route: Route, claim: Claim, owners: Owners, paths: SitePaths): string | undefined {
-  if (owners.isExcluded(claim)) return 'the host belongs to another namespace, which does not share it';
   if (paths.isTaken(route)) return 'an older object in another namespace serves this path';
   const forOwnerOnly = (route.implicit && route.host !== '*') || scopeOf(route).startsWith(ACME_PATH);
   return forOwnerOnly && owners.isForeign(claim) ? 'the host belongs to another namespace' : undefined;

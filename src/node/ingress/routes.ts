@@ -12,8 +12,6 @@ export interface Origin {
   readonly age: string;
   /** `namespace/name` of the Gateway that admitted it. Routes of one Gateway share its hosts. */
   readonly gateway?: string | undefined;
-  /** The only other namespaces that may add paths to its hosts; all if undefined. */
-  readonly sharedWith?: readonly string[] | undefined;
 }
 
 /** A port of a Service, and its share of the requests. */

@@ -5,6 +5,8 @@ import type { Logger } from '../../base/log.js';
 import { type Steps } from '../../base/steps.js';
 import { GATEWAY_ADDRESSES, ownAddress } from '../../api/gateway/addresses.js';
 import { attach, ourGateways, type GatewayObjects } from '../../api/gateway/attachment.js';
+import { HostClaims, hostOwnersOf, type ListObjects } from '../../api/gateway/host-claims.js';
+import { HOST_RECORD, recordedOwners, type HostOwners } from '../../api/gateway/host-record.js';
 import {
   GATEWAYCLASSES,
   GATEWAYS,
@@ -37,7 +39,7 @@ import { canonicalIp } from './emitter.js';
 import type { ForwardAuthPolicy } from './forward-auth-annotations.js';
 import { gatewayRoutes } from './from-gateways.js';
 import { ingressSteps } from './from-ingresses.js';
-import { isolateNamespaces } from './host-ownership.js';
+import { isolateNamespaces, type Ownership } from './host-ownership.js';
 import { applyNamespaceLimits } from './namespace-limits.js';
 import { reachableSlices, type EndpointHosts } from '../proxy/host-endpoints.js';
 import type { RoutingTable, Target } from './routes.js';
@@ -75,6 +77,10 @@ const cachesOf = (deps: SourcesDeps) => ({
   places: new Informer(deps, CONFIGMAPS, {
     namespace: GATEWAY_ADDRESSES.namespace,
     fieldSelector: `metadata.name=${GATEWAY_ADDRESSES.name}`,
+  }),
+  hosts: new Informer(deps, CONFIGMAPS, {
+    namespace: HOST_RECORD.namespace,
+    fieldSelector: `metadata.name=${HOST_RECORD.name}`,
   }),
   slices: new Informer(deps, ENDPOINTSLICES, {
     indexes: { [BY_SERVICE]: (slice) => [serviceKeyOf(slice)].filter((key) => key !== undefined) },
@@ -174,8 +180,10 @@ export class RoutingSources implements Running {
     const secretOf = (namespace: string, name: string) => this.caches.secrets.get(namespace, name);
     const byIngresses = yield* ingressSteps(ingresses, secretOf, this.options, closed);
     yield;
+    const ownership = { owners: this.hostOwners(admitted), webPorts: [this.options.httpPort, this.options.httpsPort] };
+    yield;
     return {
-      ...(yield* mergeSteps(byIngresses, byGateways)),
+      ...(yield* mergeSteps(byIngresses, byGateways, ownership)),
       challenges: readChallenges(this.caches.challenges.get(CHALLENGES.namespace, CHALLENGES.name)),
     };
   }
@@ -220,6 +228,23 @@ export class RoutingSources implements Running {
       .get(namespace, name);
   }
 
+  /** The record can lag behind the objects. */
+  private hostOwners({ ingresses, gateways, httpRoutes, grpcRoutes, tlsRoutes }: AdmittedRouting): HostOwners {
+    const { hosts, classes, gatewayClasses, namespaces } = this.caches;
+    const lists = new Map<unknown, readonly KubeObject[]>([
+      [INGRESSES, ingresses],
+      [GATEWAYS, gateways],
+      [HTTPROUTES, httpRoutes],
+      [GRPCROUTES, grpcRoutes],
+      [TLSROUTES, tlsRoutes],
+      [INGRESSCLASSES, classes.list()],
+      [GATEWAYCLASSES, gatewayClasses.list()],
+      [NAMESPACES, namespaces.list()],
+    ]);
+    const claims = new HostClaims(((resource) => lists.get(resource) ?? []) as ListObjects).all();
+    return hostOwnersOf(recordedOwners(hosts.get(HOST_RECORD.namespace, HOST_RECORD.name)), claims);
+  }
+
   private gatewayObjects({ gateways, httpRoutes, grpcRoutes, tlsRoutes }: AdmittedRouting): GatewayObjects {
     return {
       classes: this.caches.gatewayClasses.list(),
@@ -242,7 +267,7 @@ export class RoutingSources implements Running {
 }
 
 /** Merges the tables into one in which no namespace exceeds its limits or takes another's hosts. */
-export function mergeSteps(ingresses: RoutingTable, gateways: RoutingTable): Steps<RoutingTable> {
+export function mergeSteps(ingresses: RoutingTable, gateways: RoutingTable, ownership: Ownership): Steps<RoutingTable> {
   const ports = new Map([...gateways.ports, ...ingresses.ports].map((one) => [one.port, one]));
   return isolateNamespaces(
     applyNamespaceLimits({
@@ -253,6 +278,7 @@ export function mergeSteps(ingresses: RoutingTable, gateways: RoutingTable): Ste
       ports: [...ports.values()].toSorted((a, b) => a.port - b.port),
       problems: [...ingresses.problems, ...gateways.problems],
     }),
+    ownership,
   );
 }
 

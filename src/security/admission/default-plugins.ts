@@ -12,6 +12,7 @@ import { certificateRequestAdmission } from './certificates.js';
 import { defaultIngressClass } from './default-ingress-class.js';
 import { defaultTolerationSeconds, type DefaultTolerationOptions } from './default-toleration-seconds.js';
 import { externalIps } from './external-ips.js';
+import { hostNames } from './host-names.js';
 import { limitRanger } from './limit-ranger.js';
 import { localhostPorts } from './localhost-ports.js';
 import { namespaceLifecycle } from './namespace-lifecycle.js';
@@ -96,6 +97,7 @@ export function createDefaultAdmission(
     // Upstream allocates while it stores, so after all that may change a Service.
     services,
     externalIps,
+    hostNames,
     // Upstream asks while it stores as well.
     rbacEscalation,
     sharedNetworkAdmission,

@@ -22,6 +22,7 @@ import type { Configuration } from '../../../src/node/ingress/configuration.js';
 import { gatewayRoutes } from '../../../src/node/ingress/from-gateways.js';
 import { routesOf } from '../../../src/node/ingress/from-ingresses.js';
 import { Haproxy } from '../../../src/node/ingress/haproxy.js';
+import type { RoutingTable } from '../../../src/node/ingress/routes.js';
 import { mergeSteps } from '../../../src/node/ingress/sources.js';
 import { makeCertificate, type Certificate } from '../ingress/harness.js';
 import * as objects from './ingress-objects.js';
@@ -46,7 +47,8 @@ const VICTIM: Ingress = {
   },
 };
 
-const mergeTables = (...tables: Parameters<typeof mergeSteps>) => atOnce(mergeSteps(...tables));
+const mergeTables = (ingresses: RoutingTable, gateways: RoutingTable) =>
+  atOnce(mergeSteps(ingresses, gateways, { owners: new Map(), webPorts: [80, 443] }));
 
 describe('fuzzing of Ingresses, routes and Secrets', function () {
   this.timeout(120_000 * Math.max(1, SCALE));

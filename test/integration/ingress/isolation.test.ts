@@ -1,7 +1,8 @@
 /** What a second namespace, `other`, can and cannot do to the hosts of `ns`, and what an invalid object does to everybody else. */
 import assert from 'node:assert/strict';
+import { HOST_RECORD } from '../../../src/api/gateway/host-record.js';
 import { GATEWAYCLASSES, GATEWAYS, HTTPROUTES, TLSROUTES } from '../../../src/api/gateway/resources.js';
-import { INGRESSCLASSES, INGRESSES } from '../../../src/api/resource.js';
+import { CONFIGMAPS, INGRESSCLASSES, INGRESSES } from '../../../src/api/resource.js';
 import type { Gateway } from '../../../src/api/types/gateway-v1.js';
 import { untilPassing, makeCertificate, ProxyBench, type IngressRule } from './harness.js';
 
@@ -122,7 +123,7 @@ describe('Ingresses of several namespaces', function () {
     assert.equal((await bench.ask('/', 'api.com')).status, 404);
   });
 
-  it('share a host by paths, unless its owner says otherwise', async () => {
+  it('go on sharing a host that they served together before there was a record, unless its owner says otherwise', async () => {
     assert.equal(await bench.podOf('/blog', 'shop.example.com'), 'b1');
     assert.equal(await bench.podOf('/forum/1', 'shop.example.com'), 'b1');
     assert.equal(await bench.podOf('/', 'a.private.com'), 'a1');
@@ -174,5 +175,16 @@ describe('Ingresses of several namespaces', function () {
   it("cannot send auth-url to the machine's loopback address", async () => {
     assert.equal((await bench.ask('/', 'local.com')).status, 503);
     await reported(/^local AnnotationNotUsed: auth-url must not be a loopback/m);
+  });
+
+  it('serve a host only for its recorded owner, however old the others are', async () => {
+    const owner = (namespace: string, ...sharedWith: string[]) => JSON.stringify({ namespace, sharedWith });
+    const data = { 'shop.example.com': owner('ns'), 'split.com': owner('other'), 'down.private.com': owner('gone') };
+    await bench.client.create(CONFIGMAPS, { metadata: { ...HOST_RECORD }, data });
+    await untilPassing(async () => assert.equal(await bench.podOf('/blog', 'shop.example.com'), 'a1'));
+    await reported(/^backend RouteNotUsed: .* does not share it/m);
+    assert.equal(await bench.podOf('/api/users', 'split.com'), 'b1');
+    // Its owner serves nothing, and the wildcard above it is another's.
+    assert.equal((await bench.ask('/', 'down.private.com')).status, 404);
   });
 });

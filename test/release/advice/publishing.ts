@@ -43,6 +43,12 @@ export const publishing: Suite = {
       fix: (site) => site.shell(`printed skein '${server.flags('house').join(' ')}'`),
     },
     {
+      when: "an Ingress's host is given to another project",
+      provoke: 'kubectl create ingress moved --rule moved.test/=app:80; skein host move moved.test other',
+      expect: { HostConflict: [/moved\.test belongs to another namespace/, /skein host move/] },
+      fix: 'printed skein; kubectl delete ingress moved',
+    },
+    {
       when: 'a port is published that ufw closes',
       provoke: `skein git remove home --yes; ${app()}${ROLLED_OUT}
         ufw allow 6443,7443,10250/tcp; ufw allow 8472/udp; ufw --force enable

@@ -75,6 +75,7 @@ Manage the cluster:
   kubeconfig      Print the kubeconfig of the administrator
   context         List clusters and switch between them
   access          Give colleagues and CI access to projects
+  host            List and move the host names of projects
   login           Sign in with an OIDC identity provider
 
 Back up and restore:

@@ -1,5 +1,6 @@
 /** What a worker gets in addition when it serves Ingresses: the routes, and only the Secrets that they name. */
 import { GATEWAY_ADDRESSES } from '../../../api/gateway/addresses.js';
+import { HOST_RECORD } from '../../../api/gateway/host-record.js';
 import {
   GATEWAYCLASSES,
   GATEWAYS,
@@ -62,7 +63,9 @@ export function ingressObjects(reader: Pick<ObjectReader, 'get' | 'list'>, tenan
   ]);
   // The routes of a suspended namespace are sent too, or another namespace could take over their hosts.
   const routes = ROUTING_RESOURCES.flatMap((of) => reader.list(of).map((object): Entry => [keyIn(of, object), object]));
-  const maps = [CHALLENGES, GATEWAY_ADDRESSES].map(({ namespace, name }) => find(CONFIGMAPS, namespace, name));
+  const maps = [CHALLENGES, GATEWAY_ADDRESSES, HOST_RECORD].map(({ namespace, name }) =>
+    find(CONFIGMAPS, namespace, name),
+  );
   return new Map([...maps, ...secrets.results, ...routes]);
 }
 

@@ -17,6 +17,7 @@ import type { SharedDeps } from '../../deps.js';
 import { ATTEMPTS_NAME, readAttempt } from './attempts.js';
 import { due, ISSUER, MAX_WAIT_MS } from './due.js';
 import { hostOwners } from '../../../../api/gateway/host-owners.js';
+import { HOST_RECORD, recordedOwners } from '../../../../api/gateway/host-record.js';
 import type { RenewalWindow } from './issuer.js';
 import { certificateOrders, type AcmeOptions } from './orders.js';
 import { ACME_NAME, ACME_NAMESPACE, readSettings } from './settings.js';
@@ -81,7 +82,9 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
   secrets.addHandler({ onUpsert: wakeOne, onDelete: wakeOne });
   maps.addHandler({
     onUpsert: ({ metadata }) =>
-      metadata.namespace === ACME_NAMESPACE && metadata.name === ACME_NAME ? wakeAll() : undefined,
+      metadata.namespace === ACME_NAMESPACE && (metadata.name === ACME_NAME || metadata.name === HOST_RECORD.name)
+        ? wakeAll()
+        : undefined,
   });
 
   function settingsFor(certificate: WantedCertificate): ReturnType<typeof readSettings> | undefined {
@@ -175,6 +178,7 @@ function wantedNow({ informers }: SharedDeps): Wanted {
       servedIngresses,
       gateways,
       ROUTES.flatMap((resource) => informers.of<AnyRoute>(resource).list()),
+      recordedOwners(informers.of(CONFIGMAPS).get(HOST_RECORD.namespace, HOST_RECORD.name)),
     ),
     readProviders(informers.of(SECRETS).list(ACME_NAMESPACE)).valid,
   );
