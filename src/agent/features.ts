@@ -68,7 +68,7 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
   const warnings = (): PeerWarnings[] => [...coreWarnings(peer), ...all.warnings()];
   const { problems, ...noticed } = createPeerProblems(base, peer, warnings);
   const alerts = createAlerts({ ...base, replica, problems, fresh: () => reads.fresh(undefined), nodeName, clusterId });
-  const builds = createBuilds(servers.calls);
+  const builds = createBuilds(servers.calls, replica);
   const upkeep = [shutdown, reboots, alerts, rebalancing, createProjectData({ ...base, client, calls: servers.calls })];
   const all = combineFeatures([rotation, workers, registry, builds, backups, projects, federation, ...upkeep, noticed]);
 

@@ -20,7 +20,7 @@ COPY --link --chmod=755 text /
 
 describe('a build on a node', function () {
   this.timeout(BUILD_PATIENCE_MS);
-  const { work, node, skein, project } = useBuilds();
+  const { buildah, work, node, skein, project } = useBuilds();
 
   it("deploys a current Dockerfile for a project's user who has no Docker, and uses the cache the next time", async () => {
     await mkdir(work, { recursive: true });
@@ -44,5 +44,12 @@ describe('a build on a node', function () {
     assert.match(once ?? '', /^[\da-f-]{36}$/);
     assert.deepEqual(rest, ['755', 'one']);
     assert.deepEqual(await deploy('two'), [report, once, '755', 'two']);
+
+    const build = async (...flags: string[]) =>
+      (await skein(['build', ...(await project(`FROM ${BASE}`)), '--build-memory', '256Mi', ...flags], { kubeconfig }))
+        .output;
+    assert.match(await build('--build-disk', '9000Gi'), /--build-disk may be at most 10/);
+    await buildah.install('too old');
+    assert.match(await build(), /cannot use Buildah.*has to install Buildah 1\.39/);
   });
 });

@@ -12,8 +12,7 @@ describe('skein git', function () {
   const { server, git, skein, ends, serves } = useGit(cluster);
 
   it('builds and deploys a repository, follows a push, and leaves the project running when it is removed', async () => {
-    // The first build is the classic builder's, and the second Buildah's.
-    await buildah.install('too old');
+    await buildah.install('current');
     const clone = await server.create('shop');
     const routed = { ports: ['8080:80'], 'x-skein': { host: 'shop.example.com', tls: false } };
     const first = await clone.push({
@@ -24,11 +23,14 @@ describe('skein git', function () {
     const flags = ['--interval', '2s', '--build', cluster.agent(1).name, '--build-memory', '256Mi'];
     assert.match(
       await git(['add', 'shop', ...server.flags('shop'), ...flags]),
-      /Step 3\/3[^]*Every push is now deployed/,
+      /STEP 3\/3[^]*Every push is now deployed/,
     );
     await serves(':8080', 'ONE');
     assert.deepEqual((await ends('shop', first, 'Deployed')).urls, ['http://shop.example.com:8000/']);
     await serves(':8000', 'ONE', '-H', 'Host: shop.example.com');
+    await buildah.install('too old');
+    const refused = await ends('shop', await clone.push({ text: 'classic' }), 'Failed');
+    assert.match(refused.message ?? '', /has to install Buildah/);
     await buildah.install('current');
     await ends('shop', await clone.push({ text: 'two' }), 'Deployed');
     assert.match(await git(['logs', 'shop']), /STEP 3\/3/);

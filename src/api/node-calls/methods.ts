@@ -178,8 +178,9 @@ export const NODE_METHODS = {
   /** `api/skein/builds.ts` describes both streams. */
   'builds.run': {
     callers: 'peers',
-    route: 'POST /skein/v1/builds?namespace&pod',
-    parameters: { namespace: name, pod: name },
+    route: 'POST /skein/v1/builds?namespace&pod&rights',
+    // The caller's `BuildRights` as JSON. Without them, it has the least.
+    parameters: { namespace: name, pod: name, rights: optional(text) },
     body: 'data',
     result: { stream: BYTES },
     // The engine writes the whole image to disk before it sends the first byte of it.

@@ -2,7 +2,8 @@
  * A build on a node (ADR 82). The request's body is one line with the options as JSON, and then the context as a tar
  * archive. The answer is lines of JSON; after `isBuilt` comes the image, as `docker save` writes it.
  */
-import { flag, listOf, number, optional, record, text, type ValuesOf } from '../node-calls/shapes.js';
+import { bytesText } from '../../base/bytes-text.js';
+import { flag, listOf, number, optional, record, text, type Shape, type ValuesOf } from '../node-calls/shapes.js';
 
 /** Followed by the node's name. `?namespace=&pod=` name the running pod whose network and cgroup the build gets. */
 export const BUILDS_PREFIX = '/skein/v1/builds/';
@@ -21,6 +22,48 @@ export const MAX_DOCKERFILE_BYTES = 2 ** 20;
 export const MAX_BUILD_MS = 6 * 3_600_000;
 export const MAX_CONTEXT_BYTES = 384 * 2 ** 20;
 export const DEFAULT_BUILD_LIMITS = { memoryBytes: 2 * 2 ** 30, diskBytes: 10 * 2 ** 30, timeoutMs: 30 * 60_000 };
+/** On the ServiceAccount of a grant: its {@link BuildLimits} as JSON. */
+export const BUILD_LIMITS = 'access.skein.dev/build-limits';
+
+export type BuildLimits = typeof DEFAULT_BUILD_LIMITS;
+
+/** What the peer that has authorized a build tells the node. */
+export interface BuildRights {
+  /** Docker's classic builder reads every image of the node, and fetches from the node's network. */
+  readonly mayUseClassic: boolean;
+  /** Absent for a caller who chooses them. */
+  readonly limits?: BuildLimits | undefined;
+}
+
+const isLimits = record({ memoryBytes: number, diskBytes: number, timeoutMs: number });
+const isRights = record({ mayUseClassic: flag, limits: optional(isLimits) });
+
+function parsed<T>(json: string | undefined, isValid: Shape<T>): T | undefined {
+  try {
+    const value: unknown = JSON.parse(json ?? '');
+    return isValid(value) ? value : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+export const buildLimitsIn = (json: string | undefined): BuildLimits => parsed(json, isLimits) ?? DEFAULT_BUILD_LIMITS;
+
+export const buildRightsIn = (json: string | undefined): BuildRights =>
+  parsed(json, isRights) ?? { mayUseClassic: false, limits: DEFAULT_BUILD_LIMITS };
+
+/** Why a build with the `wanted` limits is refused, if it is. */
+export function excessOf(wanted: BuildLimits, { limits }: BuildRights): string | undefined {
+  if (!limits) return undefined;
+  const all = [
+    ['memoryBytes', 'memory', bytesText(limits.memoryBytes)],
+    ['diskBytes', 'disk', bytesText(limits.diskBytes)],
+    ['timeoutMs', 'timeout', `${limits.timeoutMs / 1_000} s`],
+  ] as const;
+  const [, flagName, most] = all.find(([key]) => wanted[key] > limits[key]) ?? [];
+  if (!flagName) return undefined;
+  return `--build-${flagName} may be at most ${most}; an administrator raises that with skein access grant --replace --build-${flagName}`;
+}
 
 const pairs = listOf(record({ name: text, value: text }));
 const OPTIONS = {

@@ -103,7 +103,7 @@ export async function createGrant(
 ): Promise<{ readonly token: string; readonly expires: string }> {
   for (const name of [ACCESS_NAMESPACE, ...grant.namespaces])
     await client.create(NAMESPACES, { metadata: { name } }).catch(unless(isAlreadyExists));
-  await client.create(SERVICEACCOUNTS, accountOf(grant.name, rfc3339(nowMs + lifeMs)));
+  await client.create(SERVICEACCOUNTS, accountOf(grant, rfc3339(nowMs + lifeMs)));
   if (grant.builder) await client.create(CLUSTER_ROLES, buildRoleOf(grant.builder)).catch(unless(isAlreadyExists));
   for (const binding of bindingsOf(grant)) await client.create(resourceOf(binding), binding);
   const spec = { expirationSeconds: Math.round(lifeMs / 1000) };

@@ -4,12 +4,12 @@
  */
 import type { KubeObject } from '../../api/object.js';
 import type { ResourceRef } from '../../api/resource.js';
-import { BUILD_SUBRESOURCE } from '../../api/skein/builds.js';
+import { BUILD_LIMITS, BUILD_SUBRESOURCE, type BuildLimits } from '../../api/skein/builds.js';
+import { ACCESS_NAMESPACE } from '../../api/skein/grants.js';
 import type { ServiceAccount } from '../../api/types/core-v1.js';
 import type { ClusterRole, RoleBinding } from '../../api/types/rbac-v1.js';
 
-/** No grant reaches this namespace, because its holder could make tokens for the others. */
-export const ACCESS_NAMESPACE = 'skein-access';
+export { ACCESS_NAMESPACE };
 /** On each binding of a grant, with its name. */
 export const GRANT_LABEL = 'access.skein.dev/grant';
 export const EXPIRES = 'access.skein.dev/expires';
@@ -44,10 +44,15 @@ export interface Grant {
   readonly namespaces: readonly string[];
   /** The node on which the holder may build. */
   readonly builder?: string | undefined;
+  readonly buildLimits?: BuildLimits;
 }
 
-export const accountOf = (name: string, expires: string): ServiceAccount => ({
-  metadata: { namespace: ACCESS_NAMESPACE, name, annotations: { [EXPIRES]: expires } },
+export const accountOf = ({ name, buildLimits }: Grant, expires: string): ServiceAccount => ({
+  metadata: {
+    namespace: ACCESS_NAMESPACE,
+    name,
+    annotations: { [EXPIRES]: expires, ...(buildLimits && { [BUILD_LIMITS]: JSON.stringify(buildLimits) }) },
+  },
   automountServiceAccountToken: false,
 });
 

@@ -14,6 +14,7 @@ import { addConnectionOptions, connect, credentialsFor, type ConnectionFlags } f
 import type { CliContext } from '../context.js';
 import { parseDuration } from '../duration.js';
 import { CliError, UsageError } from '../failure.js';
+import { buildOf } from '../git/settings.js';
 import { checkBuilder } from '../images/builder-check.js';
 import { changeKubeconfig, type Content } from '../kubeconfig-file.js';
 import { columns } from '../printers/columns.js';
@@ -24,6 +25,9 @@ interface GrantFlags extends ConnectionFlags {
   readonly view?: boolean;
   readonly privileged?: boolean;
   readonly build?: string;
+  readonly buildMemory?: string;
+  readonly buildDisk?: string;
+  readonly buildTimeout?: string;
   readonly expires: string;
   readonly replace?: boolean;
   readonly output?: string;
@@ -47,6 +51,9 @@ export function configure(command: Command, context: CliContext): void {
       ).conflicts('view'),
     )
     .addOption(new Option('--build <node>', 'Allow building images on this node, without Docker').conflicts('view'))
+    .option('--build-memory <size>', 'Most memory of a build (default: 2Gi)')
+    .option('--build-disk <size>', 'Most disk space of a build (default: 10Gi)')
+    .option('--build-timeout <duration>', 'Longest time of a build (default: 30m)')
     .option('--expires <duration>', 'Lifetime, such as 8h or 30d', '90d')
     .option('--replace', 'Revoke an existing grant of that name first')
     .option('-o, --output <file>', 'Write it to this new file, readable by its owner only (default: print it)')
@@ -68,13 +75,18 @@ function checked(name: string): string {
   throw new UsageError(`${JSON.stringify(name)} cannot name a grant: use lowercase letters, digits and "-"`);
 }
 
-function grantOf(name: string, { project = [], allProjects, view, privileged, build }: GrantFlags): Grant {
+function grantOf(name: string, flags: GrantFlags): Grant {
+  const { project = [], allProjects, view, privileged } = flags;
   if (project.length === 0 && !allProjects) throw new UsageError('name projects with --project, or use --all-projects');
   if (allProjects && !view && !privileged)
     throw new UsageError('who may deploy to all namespaces can take over the cluster: add --privileged, or --view');
   const namespaces = [...new Set(project.map(objectName))];
   if (project.includes('')) throw new UsageError('--project must not be empty');
-  return { name: checked(name), right: view ? 'view' : 'deploy', namespaces, builder: build };
+  const common = { name: checked(name), right: view ? 'view' : 'deploy', namespaces } as const;
+  const build = buildOf(flags, undefined);
+  if (!build) return common;
+  const { node, ...buildLimits } = build;
+  return { ...common, builder: node, buildLimits };
 }
 
 function lifeOf(text: string): number {
@@ -92,7 +104,7 @@ async function grant(name: string, flags: GrantFlags, context: CliContext): Prom
   const cluster = await clusterEntryOf(client, flags, context);
   if (!flags.replace && (await listGrants(client)).some((one) => one.name === name))
     throw new CliError(`${name} has access already: add --replace to end that, and to make a new kubeconfig`);
-  if (flags.build !== undefined) await checkBuilder(client, flags.build, 'the holder', context);
+  if (flags.build !== undefined) await checkBuilder(client, flags.build, context);
   const open = await checkNamespaces(client, wanted.namespaces);
   // The old kubeconfig must not end unless the new one can be saved.
   if (output !== undefined) await changeKubeconfig(output, () => ({})).then(() => rm(output));

@@ -189,7 +189,7 @@ export async function add(
     isSameServer(url, before) ? stored : { ...stored, token: undefined, statusToken: undefined },
     context,
   );
-  if (flags.build) await checkBuilder(source.client, flags.build, 'whoever can push', context);
+  if (flags.build) await checkBuilder(source.client, flags.build, context);
   if (flags.privileged) stderr.write('Warning: whoever can push can now become root on every node\n');
   for (const path of flags.allowPath || [])
     stderr.write(`Warning: whoever can push can now mount ${printable(path)} on every node\n`);

@@ -134,7 +134,10 @@ function certificates(text: string): string {
     .join('');
 }
 
-function buildOf(flags: AddFlags, before: GitSettings['build']): GitSettings['build'] {
+export function buildOf(
+  flags: Pick<AddFlags, 'build' | 'buildMemory' | 'buildDisk' | 'buildTimeout'>,
+  before: GitSettings['build'],
+): GitSettings['build'] {
   const node = flags.build ?? before?.node;
   if (!node && (flags.buildMemory ?? flags.buildDisk ?? flags.buildTimeout))
     throw new UsageError('the limits of builds need --build NODE');

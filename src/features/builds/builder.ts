@@ -1,18 +1,21 @@
 /**
  * Runs one build at a time on this node (ADR 82). It gets the network, the limits and the pull secrets of a pod that
  * the caller has started here, so that NetworkPolicies and quotas apply, and the end of that pod ends the build.
- * Buildah builds where it can, and otherwise Docker's classic builder.
+ * Buildah builds where it can, and otherwise Docker's classic builder, but only for an administrator.
  */
 import { PassThrough, Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { PODS } from '../../api/resource.js';
 import {
   BUILD_LABEL,
+  buildRightsIn,
+  excessOf,
   isBuildRequest,
   MAX_BUILD_LINE_BYTES,
   MAX_BUILD_MS,
   type BuildMessage,
   type BuildRequest,
+  type BuildRights,
 } from '../../api/skein/builds.js';
 import { bytesText } from '../../base/bytes-text.js';
 import { deferred } from '../../base/deferred.js';
@@ -20,6 +23,7 @@ import { LeadingLines } from '../../base/leading-lines.js';
 import { errorText } from '../../base/log.js';
 import { NodeCallError, type NodeHandlers } from '../../client/node-calls/calls.js';
 import { memoryCgroupOf, wasOomKilled, type MemoryCgroup } from '../../node/runtime/oom.js';
+import { LEAST_BUILDAH } from '../../platform/host/program-versions.js';
 import { startBuildah } from './buildah/buildah.js';
 import { ClassicBuilder } from './classic.js';
 import { readDockerfile } from './context.js';
@@ -57,6 +61,7 @@ class Build {
     private readonly deps: BuildDeps,
     private readonly settings: Settings,
     private readonly place: Place,
+    private readonly rights: BuildRights,
     input: Pick<Job, 'request' | 'dockerfile' | 'context'>,
   ) {
     const { signal } = this.stopped;
@@ -125,7 +130,8 @@ class Build {
     const buildah = await startBuildah(this.deps, this.job, directory);
     if (typeof buildah !== 'string') return buildah;
     const lack = `${nodeName} cannot use Buildah: ${buildah}`;
-    if (dockerHost === undefined) throw new Error(lack);
+    if (dockerHost === undefined || !this.rights.mayUseClassic)
+      throw new Error(`${lack}. An administrator has to install Buildah ${LEAST_BUILDAH} or later there`);
     return new ClassicBuilder(this.deps, this.job, { host: dockerHost, lack });
   }
 
@@ -170,7 +176,7 @@ async function requestIn(body: LeadingLines): Promise<BuildRequest> {
 export function buildHandlers(deps: BuildDeps, settings: Settings): NodeHandlers {
   let current: { readonly build: Build; readonly done: Promise<unknown> } | undefined;
   return {
-    async 'builds.run'({ namespace, pod }, { data, signal }) {
+    async 'builds.run'({ namespace, pod, rights: json }, { data, signal }) {
       const body = new LeadingLines(data, MAX_BUILD_LINE_BYTES);
       const request = await requestIn(body);
       const dockerfile = await readDockerfile(body);
@@ -178,8 +184,15 @@ export function buildHandlers(deps: BuildDeps, settings: Settings): NodeHandlers
       if (current?.build.hasEnded) await current.done;
       const place = await placeOf(deps, namespace, pod);
       signal.throwIfAborted();
+      const rights = buildRightsIn(json);
+      const excess = excessOf({ ...request, memoryBytes: place.memoryBytes }, rights);
+      if (excess) throw new NodeCallError(400, excess);
       if (current) throw new NodeCallError(429, 'another build is running');
-      const build = new Build(deps, settings, place, { request, dockerfile, context: Readable.from(body.rest()) });
+      const build = new Build(deps, settings, place, rights, {
+        request,
+        dockerfile,
+        context: Readable.from(body.rest()),
+      });
       signal.addEventListener('abort', () => build.abandon(), { once: true });
       current = { build, done: build.run().then(() => (current = undefined)) };
       await build.received.promise;

@@ -25,10 +25,17 @@ export function diskRefusal(before: Room, now: Room, limitBytes: number): string
   return (before.bavail - now.bavail) * now.bsize > limitBytes ? tookTooMuch(limitBytes) : undefined;
 }
 
-/** Stops the job when the disk with `path` runs short. */
-export function watchDisk(clock: Clock, { signal, stop }: Job, path: string, limitBytes: number): void {
+/** Stops the job when the disk with `path` runs short although `makeRoom` has run. */
+export function watchDisk(
+  clock: Clock,
+  { signal, stop }: Job,
+  path: string,
+  limitBytes: number,
+  makeRoom?: () => Promise<unknown>,
+): void {
   async function watch(): Promise<string> {
     for (const before = await statfs(path); ; await clock.sleep(WATCH_MS, signal)) {
+      await makeRoom?.();
       const refusal = diskRefusal(before, await statfs(path), limitBytes);
       if (refusal) return refusal;
     }

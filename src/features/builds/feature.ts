@@ -1,14 +1,27 @@
 /** The route by which a build reaches its node. A peer authorizes the request, and passes both bodies on unread. */
 import { pipeline } from 'node:stream/promises';
 import { ApiError, badRequest, forbidden, serviceUnavailable } from '../../api/errors.js';
-import { NODES, PODS, type ResourceRef } from '../../api/resource.js';
-import { BUILD_SUBRESOURCE, BUILDS_PREFIX, MAX_BUILD_MS, MAX_CONTEXT_BYTES } from '../../api/skein/builds.js';
+import type { KubeObject } from '../../api/object.js';
+import { NAMESPACES, NODES, PODS, SERVICEACCOUNTS, type ResourceRef } from '../../api/resource.js';
+import {
+  BUILD_LIMITS,
+  BUILD_SUBRESOURCE,
+  buildLimitsIn,
+  BUILDS_PREFIX,
+  MAX_BUILD_MS,
+  MAX_CONTEXT_BYTES,
+  type BuildRights,
+} from '../../api/skein/builds.js';
+import { RUNNER, RUNNER_LABEL } from '../../api/skein/git-sources.js';
+import { ACCESS_NAMESPACE } from '../../api/skein/grants.js';
 import { errorText } from '../../base/log.js';
 import { NodeCallError, type NodeCalls } from '../../client/node-calls/calls.js';
 import type { Target } from '../../control/apiserver/http/access.js';
 import { bodyOf } from '../../control/apiserver/http/exchange.js';
 import type { Route, RouteCall } from '../../control/apiserver/http/routes.js';
 import type { Feature } from '../feature.js';
+
+const ACCOUNT = 'system:serviceaccount:';
 
 const creating = (
   { group, version, resource }: ResourceRef,
@@ -20,16 +33,41 @@ const creating = (
   path: { group, version, resource, namespace, name, subresource, rest: '' },
 });
 
-async function forward(calls: NodeCalls, { url, rest: node, upload, response, isAllowed }: RouteCall): Promise<void> {
+interface Reader {
+  get(key: { group: string; resource: string; namespace: string; name: string }): KubeObject | undefined;
+}
+
+/**
+ * Whoever may proxy to the node can enter every pod there, and so is its administrator. An administrator has also
+ * chosen the limits that a Git runner asks for.
+ */
+export function rightsOf(
+  reader: Reader,
+  { rest: node, userName = '', isAllowed }: Pick<RouteCall, 'rest' | 'userName' | 'isAllowed'>,
+): BuildRights {
+  if (isAllowed(creating(NODES, '', node, 'proxy'))) return { mayUseClassic: true };
+  const [namespace = '', name = ''] = userName.startsWith(ACCOUNT) ? userName.slice(ACCOUNT.length).split(':') : [];
+  const home = reader.get({ group: '', resource: NAMESPACES.resource, namespace: '', name: namespace });
+  if (name === RUNNER && home?.metadata.labels?.[RUNNER_LABEL] !== undefined) return { mayUseClassic: false };
+  const grant =
+    namespace === ACCESS_NAMESPACE
+      ? reader.get({ group: '', resource: SERVICEACCOUNTS.resource, namespace, name })
+      : undefined;
+  return { mayUseClassic: false, limits: buildLimitsIn(grant?.metadata.annotations?.[BUILD_LIMITS]) };
+}
+
+async function forward(calls: NodeCalls, reader: Reader, call: RouteCall): Promise<void> {
+  const { url, rest: node, upload, response, isAllowed } = call;
   const namespace = url.searchParams.get('namespace');
   const pod = url.searchParams.get('pod');
   if (!node || !namespace || !pod) throw badRequest('a build needs a node, a namespace and a pod');
   if (!isAllowed(creating(PODS, namespace, pod, 'exec')))
     throw forbidden(PODS, pod, "a build in a pod's network needs the right to create pods/exec");
+  const rights = JSON.stringify(rightsOf(reader, call));
   const gone = new AbortController();
   response.once('close', () => gone.abort());
   const { content } = await calls
-    .call(node, 'builds.run', { namespace, pod }, { data: upload, signal: gone.signal })
+    .call(node, 'builds.run', { namespace, pod, rights }, { data: upload, signal: gone.signal })
     .catch((error: unknown) => {
       if (error instanceof ApiError) throw error;
       if (error instanceof NodeCallError && error.status === 429)
@@ -40,7 +78,7 @@ async function forward(calls: NodeCalls, { url, rest: node, upload, response, is
   await pipeline(content, bodyOf(response));
 }
 
-export const buildRoutes = (calls: NodeCalls): Route[] => [
+export const buildRoutes = (calls: NodeCalls, reader: Reader): Route[] => [
   {
     methods: ['POST'],
     path: `${BUILDS_PREFIX}*`,
@@ -48,8 +86,8 @@ export const buildRoutes = (calls: NodeCalls): Route[] => [
     body: { maxBytes: MAX_CONTEXT_BYTES, streamed: true },
     deadlineMs: MAX_BUILD_MS,
     longRunning: true,
-    serve: (call) => forward(calls, call),
+    serve: (call) => forward(calls, reader, call),
   },
 ];
 
-export const createBuilds = (calls: NodeCalls): Feature => ({ routes: buildRoutes(calls) });
+export const createBuilds = (calls: NodeCalls, reader: Reader): Feature => ({ routes: buildRoutes(calls, reader) });

@@ -225,7 +225,7 @@ const builds = (world: FeatureWorld): Scenario => ({
       {} as never,
     );
     const connect = () => ({ handlers, isOpen: () => true });
-    const [route] = buildRoutes(new SimNodeCalls({ clock, caller: {}, delayMs: () => 1, connect }));
+    const [route] = buildRoutes(new SimNodeCalls({ clock, caller: {}, delayMs: () => 1, connect }), world.peer.replica);
     const url = new URL(`https://peer/?namespace=${BYSTANDER}&pod=db`);
     const build = async (mayExec: boolean) =>
       route?.serve({ url, rest: WORKER, response: new EventEmitter(), isAllowed: () => mayExec } as never);

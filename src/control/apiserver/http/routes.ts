@@ -42,6 +42,8 @@ export interface RouteCall {
   readonly upload: Readable;
   /** A transfer reports the bytes of its response here. Those of its upload are counted for it. */
   readonly advance?: (bytes: number) => void;
+  /** The caller's name; absent on a route that needs no credentials. */
+  readonly userName?: string;
   /** Whether the caller is also authorized for this target, or to GET this path. */
   readonly isAllowed: (target: Target | string) => boolean;
 }

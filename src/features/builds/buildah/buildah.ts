@@ -152,7 +152,7 @@ export async function startBuildah(deps: BuildDeps, job: Job, directory: string)
     try {
       isKept = await cache.open(launchedCommand, deps.clock.nowMs());
       await builder.start();
-      watchDisk(deps.clock, job, directory, Infinity);
+      watchDisk(deps.clock, job, directory, Infinity, () => cache.makeRoom(deps.clock.nowMs()));
       return builder;
     } catch (error) {
       await builder.close();

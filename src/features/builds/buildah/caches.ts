@@ -12,6 +12,8 @@ const IN_USE = 'in-use';
 const KEEP_MS = 14 * 86_400_000;
 /** Of the disk, for all caches together. */
 const SHARE = 0.2;
+/** What a build can write before the disk is looked at again. Its limit says nothing of what it will use. */
+const AHEAD_BYTES = 512 * 2 ** 20;
 const OVERHEAD = { factor: 1.1, bytes: 32 * 2 ** 20 };
 
 export interface CacheFile {
@@ -57,6 +59,8 @@ export class Cache {
   /** An empty directory beside it. */
   readonly mountPoint: string;
   private readonly name: string;
+  /** Of the owner's caches, whatever their limit. */
+  private readonly prefix: string;
 
   /** `owner` is the namespace's uid, so a later namespace of the same name starts with nothing. */
   constructor(
@@ -65,7 +69,8 @@ export class Cache {
     private readonly limitBytes: number,
   ) {
     [this.file, this.mountPoint] = [join(directory, IN_USE), join(directory, 'root')];
-    this.name = `${owner.replaceAll(/[^\w-]/g, '_')}.${limitBytes}.ext4`;
+    this.prefix = `${owner.replaceAll(/[^\w-]/g, '_')}.`;
+    this.name = `${this.prefix}${limitBytes}.ext4`;
   }
 
   /** Resolves with whether an earlier build has filled it. */
@@ -73,13 +78,23 @@ export class Cache {
     const { directory, name, limitBytes } = this;
     await mkdir(this.mountPoint, { recursive: true, mode: 0o700 });
     await rm(this.file, { force: true });
-    const room = await statfs(directory);
-    for (const one of surplusCaches(await this.list(), room, { own: name, neededBytes: limitBytes, nowMs }))
-      await rm(join(directory, one), { force: true });
+    for (const one of await this.list())
+      if (one.name.startsWith(this.prefix) && one.name !== name) await rm(join(directory, one.name), { force: true });
+    const room = await this.makeRoom(nowMs);
     const isKept = await rename(join(directory, name), this.file).then(() => true, unlessMissing);
     if (isKept) await sync(directory);
     else await this.create(command, Math.min(limitBytes, room.blocks * room.bsize));
     return isKept === true;
+  }
+
+  /** Deletes the caches that the build is about to need the room of. Resolves with the room before that. */
+  async makeRoom(nowMs: number): Promise<Room> {
+    const { directory, name: own, limitBytes } = this;
+    const room = await statfs(directory);
+    const neededBytes = Math.min(limitBytes, AHEAD_BYTES);
+    for (const one of surplusCaches(await this.list(), room, { own, neededBytes, nowMs }))
+      await rm(join(directory, one), { force: true });
+    return room;
   }
 
   /** Call it after the unmount. A cache larger than the limit is dropped, so a build always has that much room. */

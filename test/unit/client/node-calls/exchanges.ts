@@ -308,9 +308,9 @@ export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
     ...answers('{"id":"data-1"}'),
   },
   'builds.run': {
-    parameters: { namespace: 'shop', pod: 'build-1' },
+    parameters: { namespace: 'shop', pod: 'build-1', rights: '{}' },
     data: '{}\ntar',
-    request: { line: 'POST /skein/v1/builds?namespace=shop&pod=build-1', body: '{}\ntar' },
+    request: { line: 'POST /skein/v1/builds?namespace=shop&pod=build-1&rights=%7B%7D', body: '{}\ntar' },
     ...streams('{"isBuilt":true}\ntar'),
   },
   'logs.read': {
