@@ -21,6 +21,8 @@ export interface ProjectOptions {
   readonly directory?: string | undefined;
   /** What to do about an `env_file` that does not exist. */
   readonly envFileAdvice?: string;
+  /** Throws for an `env_file` that may not be read. */
+  readonly checkEnvFile?: (path: string) => void;
 }
 
 export interface Project {
@@ -93,7 +95,8 @@ function projectName(given: string | undefined, fallback: string): string {
   );
 }
 
-function withEnvFiles(service: Tree, lookup: Lookup, sources: Sources, advice: string | undefined): Tree {
+function withEnvFiles(service: Tree, lookup: Lookup, sources: Sources, options: ProjectOptions): Tree {
+  const advice = options.envFileAdvice;
   const files = itemsOf(child(service, 'env_file'), 'env_file').flatMap((item) => {
     const path = textAt(item, 'path');
     const format = textAt(item, 'format');
@@ -108,6 +111,7 @@ function withEnvFiles(service: Tree, lookup: Lookup, sources: Sources, advice: s
   if (!at) return without(service, 'env_file');
   const missing = advice && files.find(({ path }) => !sources.isFile(path));
   if (missing) throw errorAt(missing.from, `${sources.shown(missing.path)} does not exist; ${advice}`);
+  for (const { path } of files) options.checkEnvFile?.(path);
   const own = entriesOf(child(service, 'environment'), 'environment');
   const inScope = (name: string) => {
     const value = own.get(name)?.value;
@@ -172,7 +176,7 @@ export function readProject(options: ProjectOptions, files: Files, warn: Warn): 
 
   const profiles = options.profiles ?? (lookup('COMPOSE_PROFILES') ?? '').split(',').map((one) => one.trim());
   const resolved = (service: Tree) =>
-    withLabelFiles(withEnvFiles(withoutBlanks(service), lookup, sources, options.envFileAdvice), sources);
+    withLabelFiles(withEnvFiles(withoutBlanks(service), lookup, sources, options), sources);
   const enabled = new Map<string, Tree>();
   const disabled = new Map<string, Tree>();
   for (const [key, service] of entriesOf(child(model, 'services'), 'services')) {

@@ -16,6 +16,10 @@ export interface File {
   readonly secrets?: readonly string[];
   /** Why it could not be decrypted. That matters only if it is read. */
   readonly error?: string;
+  /** In a preview: it stands for production's file of variables, which is not to be read. */
+  readonly isWithheld?: true;
+  /** In a preview: it has taken the place of production's file. */
+  readonly isForPreview?: true;
 }
 
 export type Entry =
@@ -28,7 +32,13 @@ const LFS_POINTER = 'version https://git-lfs.github.com/spec/';
 export const submoduleError = (path: string) =>
   new ComposeError(`${quote(path)} is a submodule, which is not supported`);
 
-export function contentOf({ content, error }: File, path: string): Buffer {
+export const withheldError = (path: string) =>
+  new ComposeError(
+    `${quote(path)} has production's values, which a preview does not get; commit ${quote(`${path}.preview`)} with its own, or empty`,
+  );
+
+export function contentOf({ content, error, isWithheld }: File, path: string): Buffer {
+  if (isWithheld) throw withheldError(path);
   const advice = 'if the application decrypts it itself, give skein git add --keep-encrypted with its path';
   if (error !== undefined) throw new ComposeError(`${quote(path)} cannot be decrypted: ${error}; ${advice}`);
   if (content.toString('latin1', 0, LFS_POINTER.length) === LFS_POINTER)

@@ -17,7 +17,7 @@ import type { Keys } from '../source.js';
 import { matchesWildcard } from '../wildcards.js';
 import { planBuild, type BuildPlan } from './build-plan.js';
 import { asPreview } from './preview-project.js';
-import { addEnvFile, storedVariables, withPreviewFiles } from './variables.js';
+import { addEnvFile, refuseProductionValues, storedVariables, withPreviewFiles } from './variables.js';
 
 export const MAX_PROJECTS = 100;
 const HOME = '/~';
@@ -122,6 +122,7 @@ export function readAt(reader: Reader, revision: Revision, files: TreeFiles, { d
   const envFileAdvice = `commit it only if SOPS has encrypted it, or name .env there and use skein git env set ${source.name}`;
   const env = { ...stored, SKEIN_COMMIT: revision.id, SKEIN_BRANCH: revision.branch, SKEIN_PREVIEW: suffix };
   const present = (names: readonly string[]) => names.filter((name) => files.stat(posix.join(cwd, name))).slice(0, 1);
+  const checkEnvFile = (path: string) => refuseProductionValues(files, path);
   const read = (name?: string) => {
     const warnings = new Warnings();
     const [overrides, variables] = suffix
@@ -130,7 +131,7 @@ export function readAt(reader: Reader, revision: Revision, files: TreeFiles, { d
     const paths = overrides.length > 0 ? [...(settings.files ?? present(NAMES)), ...overrides] : settings.files;
     const envFiles = variables.length > 0 ? variables : undefined;
     const options = { cwd, homeDir: HOME, env, name, paths, envFiles, envFileAdvice, profiles: settings.profiles };
-    const written = readProject(options, files, warnings.add);
+    const written = readProject({ ...options, ...(suffix && { checkEnvFile }) }, files, warnings.add);
     const project = settings.build ? written : withPublishedImages(written);
     refuseHome(project);
     return { project: suffix ? asPreview(project, suffix) : project, warnings };

@@ -1,7 +1,9 @@
 /** A project's variables, and the files of variables that it sees in place of those in Git. Pure. */
+import { posix } from 'node:path';
 import { variablesIn, variablesKey } from '../../api/skein/git-variables.js';
 import { decodeText } from '../../base/text.js';
-import { contentOf, type Directory, type Entry, type TreeFiles } from '../repository/tree.js';
+import { sopsFormatOf } from '../../compose/read/sops-format.js';
+import { contentOf, withheldError, type Directory, type Entry, type File, type TreeFiles } from '../repository/tree.js';
 import type { Keys } from '../source.js';
 
 export type Variables = ReadonlyMap<string, string>;
@@ -38,15 +40,35 @@ export function addEnvFile(files: TreeFiles, path: string, shared: Variables, ow
 }
 
 const PREVIEW = '.preview';
-const isEnvFile = (name: string) => name.split('.').includes('env');
+/** Not `.env.example`, and not `env.js`. */
+const isEnvFile = (name: string) => name.endsWith('.env') || /^\.env\.(local|prod|production)(\.local)?$/.test(name);
 
-/** `.env.preview` takes the place of `.env`, and `db.env.preview` that of `db.env`, however they are used. */
+/** What a preview can decrypt was encrypted for it. */
+const hasPlainValues = ({ content, secrets, error, isForPreview }: File) =>
+  !isForPreview && !secrets && error === undefined && content.length > 0 && !sopsFormatOf(content);
+
+/**
+ * `.env.preview` takes the place of `.env`, and `db.env.preview` that of `db.env`, however they are used. A file of
+ * variables that nothing replaces fails the preview if it is read.
+ */
 export function withPreviewFiles({ entries }: Directory): Directory {
   const replaced = new Map<string, Entry>();
-  for (const [name, entry] of entries) replaced.set(name, entry.kind === 'directory' ? withPreviewFiles(entry) : entry);
+  for (const [name, entry] of entries) {
+    const isWithheld = isEnvFile(name) && (entry.kind === 'link' || (entry.kind === 'file' && hasPlainValues(entry)));
+    if (isWithheld) replaced.set(name, { kind: 'file', mode: 0o644, content: Buffer.alloc(0), isWithheld });
+    else replaced.set(name, entry.kind === 'directory' ? withPreviewFiles(entry) : entry);
+  }
   for (const [name, entry] of entries) {
     const original = name.slice(0, -PREVIEW.length);
-    if (name.endsWith(PREVIEW) && isEnvFile(original) && entry.kind !== 'directory') replaced.set(original, entry);
+    if (!name.endsWith(PREVIEW) || original === '' || entry.kind === 'directory') continue;
+    replaced.set(original, entry.kind === 'file' ? { ...entry, isForPreview: true } : entry);
   }
   return { kind: 'directory', entries: replaced };
+}
+
+/** An `env_file` has variables, whatever its name. */
+export function refuseProductionValues(files: TreeFiles, path: string): void {
+  const { entry, realPath = path } = files.find(path) ?? {};
+  if (entry?.kind === 'file' && hasPlainValues(entry) && !realPath.endsWith(PREVIEW) && !files.find(path + PREVIEW))
+    throw withheldError(posix.relative(files.top, path));
 }

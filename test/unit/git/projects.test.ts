@@ -229,6 +229,26 @@ describe('a preview', () => {
     assert.doesNotMatch(texts.join(), /production/);
   });
 
+  it("is held while it would read production's variables, until it has a file of its own", async () => {
+    const flags = { previews: '*', domain: 'try.test', build: 'a' };
+    for (const [path, keys] of [
+      ['.env', 'image: a'],
+      ['config/mail', 'image: a, env_file: config/mail'],
+      ['db/db.env', 'image: a, volumes: ["./db:/db:ro"]'],
+      ['app/.env.production', 'build: app'],
+    ] as const) {
+      const files = {
+        'compose.yaml': `services: {web: {${keys}}}`,
+        'app/Dockerfile': 'FROM a',
+        'other.env': 'A=1',
+        [path]: 'SMTP=mail',
+      };
+      await assert.rejects(read(files, flags), /has production's values.*commit ".*\.preview"/, path);
+      await read({ ...files, [`${path}.preview`]: 'SMTP=none' }, flags);
+      await read(files, { build: 'a' });
+    }
+  });
+
   it('gets a short label that no other branch has', () => {
     assert.equal(slugOf('Preview/a_b'), 'preview-a-b');
     assert.notEqual(slugOf('preview-a-b', ['preview-a-b']), 'preview-a-b');
