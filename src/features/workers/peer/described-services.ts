@@ -35,7 +35,7 @@ export function describedServices(
     own.filter((service) => service.metadata.annotations?.[DESCRIPTION] !== undefined && isSeen(service)),
   );
   return results.flatMap((service): Entry[] => {
-    const [namespace = '', name] = [service.metadata.namespace, descriptionOf(service)?.secret];
+    const [namespace, name] = [service.metadata.namespace, descriptionOf(service)?.secret];
     const whole: Entry = [keyIn(SERVICES, service), service];
     if (!name) return [whole];
     const secret = reader.get({ group: '', resource: SECRETS.resource, namespace, name });
