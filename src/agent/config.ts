@@ -204,10 +204,10 @@ export const agentConfigSchema = z.strictObject({
     .default('iptables')
     .describe('How the Service proxy forwards traffic'),
   hostFirewall: z
-    .enum(['warn', 'enforce', 'ignore'])
-    .default('warn')
+    .enum(['enforce', 'ignore', 'warn'])
+    .default('enforce')
     .describe(
-      'Whether ufw or firewalld decides who reaches load balancers, NodePorts and host ports: enforce applies its rules to them, warn reports those that are open despite it, and ignore does neither',
+      'Whether ufw or firewalld decides who reaches load balancers, NodePorts and host ports: enforce applies its rules to them, and ignore leaves them open despite it, as does warn',
     ),
   podNetwork: z
     .enum(['auto', 'wireguard', 'direct', 'vxlan'])

@@ -10,7 +10,6 @@ import {
   versionProblem,
   type VersionedProgram,
 } from '../platform/host/program-versions.js';
-import { bypassedFirewall } from '../node/firewall/inspection.js';
 import { kernelHasWireguard } from '../node/network/wireguard/device.js';
 import { DOCKER_SNAP_PROBLEM } from './docker-snap.js';
 import { iptablesProblem, modulesPackage } from './iptables-support.js';
@@ -48,8 +47,6 @@ export interface MachineFacts extends Distribution {
   readonly iptables?: { readonly problem: string; readonly modulesPackage: string } | undefined;
   /** Firewalls of the distribution that are on. */
   readonly firewalls: readonly string[];
-  /** Names the published ports that are open despite the firewall. */
-  readonly openPorts?: string | undefined;
   readonly networkd: 'off' | 'on' | 'keeps our routes';
 }
 
@@ -143,10 +140,6 @@ export function judge(facts: MachineFacts): Finding[] {
             : 'firewall-cmd --permanent --zone=trusted --add-source=NETWORK-OF-THE-MACHINES && firewall-cmd --reload',
       },
     );
-  }
-  if (facts.openPorts !== undefined) {
-    const remedy = 'set `hostFirewall: enforce` to let the firewall decide, or allow these ports in it';
-    findings.push({ level: 'warning', text: facts.openPorts, remedy });
   }
   return findings;
 }
@@ -313,7 +306,6 @@ export async function readMachine(
     iptables: problem === undefined ? undefined : { problem, modulesPackage: modulesPackage() },
     hasMemoryCgroup: await hasMemoryCgroup(),
     firewalls: [...(ufwOn ? ['ufw'] : []), ...(firewalld === true ? ['firewalld'] : [])],
-    openPorts: engine && isRoot ? await bypassedFirewall(command).catch(() => undefined) : undefined,
     networkd: networkd === true ? 'on' : 'off',
   };
 }

@@ -1,5 +1,7 @@
 /** Who reaches the ports of a Compose project at home, while a neighbour and a rented server join. */
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import type { Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
 import { useProject } from './harness/compose.js';
@@ -58,5 +60,23 @@ describe('the published ports of a project at home', function () {
     await cluster.kubectlMust(HOME, ['-n', 'shop', 'delete', 'pods', '--all']);
     await until('the pod runs at home', async () => (await podNodes()).join() === 'h1 Running');
     assert.equal(await until('the server forwards', () => fromInternet(`${server}:8080`)), '192.88.99.1');
+  });
+
+  it('leave a port to the program that has it on one machine, and make up fail', async () => {
+    const listen = `require('http').createServer((_, answer) => answer.end('program')).listen(2222)`;
+    const { program, args, env } = lab.commandOn(NEIGHBOUR, [process.execPath, '-e', listen]);
+    const child = spawn(program, args, { env: { ...process.env, ...env }, stdio: 'ignore' });
+    try {
+      await until('the program listens', () => from(HOME, '192.168.1.11:2222'));
+      await write({ ports: ['2222:80'] });
+      const { code, stderr } = await project.skein('up');
+      assert.equal(code, 1);
+      assert.match(stderr, /port 2222\/tcp is not published on h2: a program there listens on it/);
+      for (const host of [HOME, NEIGHBOUR]) assert.equal(await from(host, '192.168.1.11:2222'), 'program');
+    } finally {
+      if (child.kill()) await once(child, 'exit');
+    }
+    await project.must('up');
+    assert.match(await lab.run('router', HOME, ...curl('192.168.1.11:2222')), /^(10|192\.168)\./);
   });
 });

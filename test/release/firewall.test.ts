@@ -82,29 +82,28 @@ describe("a machine's firewall", function () {
       await deployWeb();
     });
 
-    it('is bypassed by default, which up, status and check say', async () => {
-      const { stdout, stderr } = await project.must('up');
-      assert.match(stdout + stderr, /open despite the firewall of h1: 5432\/tcp/);
-      await untilOpen(PORTS, PORTS);
-      const all = /open despite ufw: 5432\/tcp \(shop\/db.*8088\/tcp \(default\/web\).*30080\/tcp \(default\/web\)/;
-      await untilStatus(all);
-      assert.match(await skein('check'), all);
+    it('closes ports by default, which up and status name unless a rule does', async () => {
+      await sh(`ufw delete deny ${LOAD_BALANCER}`);
+      const { stderr } = await project.must('up');
+      assert.match(stderr, /the firewall of h1 closes 5432\/tcp; to open, run there: ufw allow 5432\/tcp/);
+      await untilOpen([], []);
+      await untilStatus(/ufw closes 5432\/tcp \(shop\/db.*8088\/tcp \(default\/web\).*30080\/tcp \(default\/web\)/);
+      await sh(`ufw deny ${LOAD_BALANCER}`);
+      await untilStatus(/ufw closes 8088\/tcp/);
     });
 
-    it('decides with the setting, by the port that the client asks for and by its address', async () => {
-      await restart('--host-firewall', 'enforce');
-      await untilOpen([], []);
+    it('decides by the port that the client asks for and by its address', async () => {
       await cluster.kubectlMust(1, ['exec', 'web', '--', 'wget', '-qO-', `${lab.address(1)}:${LOAD_BALANCER}`]);
       await sh(`ufw allow 80; ufw limit log ${HOST_PORT}/tcp; ufw allow in on eth0 from ${lab.address(FRIEND)}`);
       await untilOpen([HOST_PORT, NODE_PORT], [HOST_PORT]);
-      assert.doesNotMatch((await skein('status')) + (await skein('check')), /despite/);
+      await untilStatus(/ufw closes 30080\/tcp \(default\/web\)\./);
     });
 
     it('decides after a reload and without the agent, until it is disabled', async () => {
       await sh('ufw reload');
       await cluster.agent(1).kill();
       await untilOpen([HOST_PORT, NODE_PORT], [HOST_PORT]);
-      await restart('--host-firewall', 'enforce');
+      await restart();
       await sh('ufw disable');
       await untilOpen(PORTS, PORTS);
     });
@@ -114,7 +113,7 @@ describe("a machine's firewall", function () {
     let daemon: ChildProcess;
 
     before(async () => {
-      await restart('--host-firewall', 'enforce');
+      await restart();
       await deployWeb();
       await project.must('up');
       await sh('firewall-offline-cmd --add-port=6443/tcp');
@@ -146,12 +145,10 @@ describe("a machine's firewall", function () {
       await untilOpen(PORTS, [NODE_PORT]);
     });
 
-    it('is bypassed again without the setting, which status and check say', async () => {
-      await restart();
+    it('is bypassed with the setting', async () => {
+      await restart('--host-firewall', 'ignore');
       await untilOpen(PORTS, PORTS);
-      const closed = /open despite firewalld: 5432\/tcp \(shop\/db[^)]*\), 8088\/tcp \(default\/web\)(?!.*30080)/;
-      await untilStatus(closed);
-      assert.match(await skein('check'), closed);
+      await until('the status names no port', async () => !(await skein('status')).includes('closes'));
     });
   });
 });

@@ -107,7 +107,8 @@ function conditions(node: Stored<Node>): Problem[] {
   const renewed = byType.get('Ready')?.lastHeartbeatTime;
   for (const type of [
     ...Object.keys(SHORTAGES),
-    'FirewallBypassed',
+    'FirewallClosesPorts',
+    'PublishedPortInUse',
     'FirewallUnenforced',
     'RoutesCollide',
     'FlashWear',

@@ -46,10 +46,15 @@ export const NODE_FAULTS = {
     'has a firewall that blocks the cluster',
     'Allow that traffic; `skein check` there names the ports.',
   ],
-  FirewallBypassed: [
+  FirewallClosesPorts: [
     'warning',
-    'has ports that are open despite its firewall',
-    'Set `hostFirewall: enforce` there to let the firewall decide, or allow these ports in it.',
+    'has a firewall that closes published ports',
+    'Open them there. To keep one closed without this warning, give it a rule of its own (`ufw deny PORT`).',
+  ],
+  PublishedPortInUse: [
+    'warning',
+    'leaves published ports to its own programs',
+    'Publish other ports, or stop these programs (`ss -ltunp`).',
   ],
   FirewallUnenforced: [
     'critical',

@@ -1,7 +1,6 @@
 /** `up`: observe, resolve the images, plan, and execute. A dry run ends after the plan. */
 import type { Stored } from '../../api/object.js';
 import { INGRESSES } from '../../api/resource.js';
-import { openPortWarnings } from '../../api/skein/open-ports.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { rfc3339Micro } from '../../base/clock.js';
 import { printable } from '../../base/printable.js';
@@ -14,6 +13,7 @@ import { objectName, ORIGIN_ANNOTATION } from '../translate/names.js';
 import type { ServicePlan, Translation } from '../translate/translate.js';
 import { aboutData, difference, type Warnings } from '../warnings.js';
 import { admissions, isPolicy } from './admission.js';
+import { checkPorts } from './blocked-ports.js';
 import { changesText, containersOf, hasCompleted, planChanges, serviceOf } from './changes.js';
 import { missingClaimText, unmetNeeds } from './checks.js';
 import { heldServices, heldText, trashNotice, reachesTrash, withoutHeld, withTrashNodes } from './container-data.js';
@@ -303,12 +303,12 @@ export async function up(unlocked: Session, source: Source, request: UpRequest):
     const latest = await observe(client);
     const facts = request.discardContainerData ? latest : await withTrashNodes(session, latest);
     const whole = await deploy(session, source, request, facts, images);
-    report.progress(`Project ${client.project} is up in the namespace ${client.namespace}.\n`);
     const part = partOf(whole, neededIn(whole, request));
     const live = [...(await client.running()), ...(await client.objects([INGRESSES]))];
-    for (const line of summaryOf(part, live, await client.pods(), observed))
-      report.progress(`    ${printable(line)}\n`);
-    for (const line of openPortWarnings((await client.nodes()) ?? [], client.namespace)) report.warning(line);
+    const pods = await client.pods();
+    await checkPorts(session, observed.existing, live, pods);
+    report.progress(`Project ${client.project} is up in the namespace ${client.namespace}.\n`);
+    for (const line of summaryOf(part, live, pods, observed)) report.progress(`    ${printable(line)}\n`);
     return part.services.flatMap((service) => urlsOf(service, live));
   });
 }

@@ -1,32 +1,33 @@
 /**
  * Published ports and the machine's firewall (ADR 76). Connections to them are forwarded to pods, so they never meet
- * the firewall's rules for the machine itself. Depending on the setting `hostFirewall`, this service reports the ports
- * that are open for that reason, or applies those rules to them.
+ * the firewall's rules for the machine itself. This service applies those rules to them, and reports the ports that
+ * they close.
  *
  * The rules stay in force while the agent is stopped, and while the firewall reloads or cannot be read.
  */
 import type { FaultReporter } from '../../api/problems/node-faults.js';
-import { openPortsMessage } from '../../api/skein/open-ports.js';
+import { closedPortsMessage } from '../../api/skein/blocked-ports.js';
 import type { Cancel, Clock } from '../../base/clock.js';
 import { unlessMissing } from '../../base/expected-errors.js';
-import type { IpNetwork } from '../../base/ip-address.js';
+import type { IpAddress, IpNetwork } from '../../base/ip-address.js';
 import { errorText } from '../../base/log.js';
 import { sameJson } from '../../base/same-json.js';
 import { runOrThrow, type Command } from '../../platform/host/command.js';
-import { isEnforced } from './inspection.js';
-import { openDespite, type Policy, type PublishedPort } from './policy.js';
+import { closedByDefault, type Policy, type PublishedPort } from './policy.js';
 import { PolicyReader } from './reader.js';
-import { renderTable, TABLE_REMOVAL } from './table.js';
+import { renderTable, TABLE, TABLE_REMOVAL } from './table.js';
 
-export type FirewallMode = 'warn' | 'enforce' | 'ignore';
+/** `warn` means `ignore`. */
+export type FirewallMode = 'enforce' | 'ignore' | 'warn';
 
 /** The time between two readings of the firewall, while a port is published. */
-const READ_MS = { warn: 60_000, enforce: 5_000 };
+const READ_MS = { whileOn: 5_000, whileOff: 15_000 };
 
 export class HostFirewall {
   private readonly reader: PolicyReader;
   private ports: readonly PublishedPort[] = [];
   private podRanges: readonly IpNetwork[] = [];
+  private ownAddress: IpAddress | undefined;
   /** Undefined until the firewall has been read. */
   private known: { readonly inForce: Policy | undefined; readonly latest: Policy | undefined } | undefined;
   private readFailure: string | undefined;
@@ -39,7 +40,7 @@ export class HostFirewall {
 
   constructor(
     private readonly deps: { readonly clock: Clock; readonly command: Command; readonly faults?: FaultReporter },
-    private readonly mode: FirewallMode,
+    private readonly isEnforcing: boolean,
   ) {
     this.reader = new PolicyReader(deps.command);
   }
@@ -49,7 +50,7 @@ export class HostFirewall {
    * thrown. `isFull` writes the table even if nothing has changed, because others may have removed it.
    */
   async prepare(ports: readonly PublishedPort[], podRanges: readonly IpNetwork[], isFull: boolean): Promise<void> {
-    if (this.mode !== 'enforce') return;
+    if (!this.isEnforcing) return;
     if (!isFull && sameJson([ports, podRanges], [this.ports, this.podRanges])) return;
     this.ports = [...new Map([...this.ports, ...ports].map((port) => [JSON.stringify(port), port])).values()];
     this.podRanges = podRanges;
@@ -58,10 +59,11 @@ export class HostFirewall {
   }
 
   /** Says that the proxy's rules now publish exactly these ports. */
-  settle(ports: readonly PublishedPort[]): void {
+  settle(ports: readonly PublishedPort[], ownAddress?: IpAddress): void {
+    this.ownAddress = ownAddress;
     if (this.written !== undefined && sameJson(ports, this.ports)) return;
     this.ports = ports;
-    void this.enqueue(this.mode === 'warn');
+    void this.enqueue(false);
   }
 
   async stop(): Promise<void> {
@@ -88,13 +90,15 @@ export class HostFirewall {
     this.isQueued = this.isReadDue = false;
     if (this.ports.length === 0) this.known = this.readFailure = undefined;
     else if (isReadDue) await this.read();
-    const applied = this.mode === 'enforce' ? this.enforce() : this.report();
-    const failure = await applied.then(() => this.readFailure, errorText);
-    if (this.mode === 'enforce') this.deps.faults?.set('FirewallUnenforced', failure);
+    const failure = await this.enforce().then(() => this.readFailure, errorText);
+    this.deps.faults?.set('FirewallUnenforced', failure);
+    const policy = failure === undefined ? this.known?.inForce : undefined;
+    const closed = policy ? closedByDefault(policy, this.ports, this.ownAddress) : [];
+    const message = policy && closed.length > 0 ? closedPortsMessage(policy.firewall, closed) : undefined;
+    this.deps.faults?.set('FirewallClosesPorts', message);
   }
 
   private async read(): Promise<void> {
-    if (this.mode === 'ignore') return;
     this.readings++;
     try {
       const latest = await this.reader.read();
@@ -106,27 +110,27 @@ export class HostFirewall {
       this.readFailure = errorText(error);
     }
     this.cancel?.();
-    this.cancel = this.deps.clock.timer(READ_MS[this.mode], () => void this.enqueue(true));
+    this.cancel = this.deps.clock.timer(
+      this.known && !this.known.inForce ? READ_MS.whileOff : READ_MS.whileOn,
+      () => void this.enqueue(true),
+    );
   }
 
-  private async report(): Promise<void> {
-    const policy = this.known?.latest;
-    const open = policy ? openDespite(policy, this.ports) : [];
-    this.deps.faults?.set(
-      'FirewallBypassed',
-      policy && open.length > 0 ? openPortsMessage(policy.firewall, open) : undefined,
+  private async hasTable(): Promise<boolean> {
+    return (
+      (await this.deps.command.run('nft', ['list', 'table', ...TABLE.split(' ')]).catch(unlessMissing))?.code === 0
     );
-    // An earlier run may have had another mode.
-    if (this.written === undefined) await this.cleanup();
   }
 
   private async enforce(): Promise<void> {
     // The table of the agent's last run outlasts a first reading that fails or falls into a reload.
-    if (this.readings === 1 && !this.known?.inForce && (await isEnforced(this.deps.command))) return;
+    if (this.readings === 1 && !this.known?.inForce && (await this.hasTable())) return;
     // A firewall that has never been read admits nobody.
-    const rules = this.known ? this.known.inForce?.rules : [];
+    const rules = this.isEnforcing && (this.known ? this.known.inForce?.rules : []);
     const input = rules && this.ports.length > 0 ? renderTable(rules, this.ports, this.podRanges) : TABLE_REMOVAL;
     if (input === this.written) return;
+    // Without a firewall, a machine needs no nftables.
+    if (input === TABLE_REMOVAL) return this.cleanup();
     await runOrThrow(this.deps.command, 'nft', ['-f', '-'], { input });
     this.written = input;
   }

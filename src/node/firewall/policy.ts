@@ -40,6 +40,8 @@ export interface PublishedPort {
   readonly port: number;
   /** Absent for all addresses of the machine. */
   readonly addresses?: readonly IpAddress[] | undefined;
+  /** The node port of a load balancer, which few clients use. */
+  readonly isIncidental?: boolean;
 }
 
 export const PROTOCOLS: readonly string[] = ['tcp', 'udp', 'sctp'];
@@ -78,14 +80,20 @@ export function portCondition(on: 'port' | 'source-port', text: string): Conditi
 export const deviceCondition = (name: string): Condition | undefined =>
   /^\w[\w.-]{0,14}\+?$/.test(name) ? { on: 'device', name } : undefined;
 
-/** Whether the firewall lets in a client that comes by the uplink, with an IPv4 address that no rule names. */
-function admitsStrangers({ rules, uplink = '' }: Policy, { protocol, port, addresses }: PublishedPort): boolean {
+/** Whether the firewall lets in an IPv4 client that comes by the uplink. By default, no rule names its address. */
+export function admits(
+  { rules, uplink = '' }: Policy,
+  { protocol, port, addresses }: PublishedPort,
+  client?: IpAddress,
+): boolean {
   const holds = (condition: Condition): boolean => {
     switch (condition.on) {
       case 'family':
         return condition.family === 'IPv4';
-      case 'source':
-        return condition.networks.some((network) => network === '0.0.0.0/0') !== (condition.isNegated === true);
+      case 'source': {
+        const isNamed = condition.networks.some((one) => (client ? inNetwork(client, one) : one === '0.0.0.0/0'));
+        return isNamed !== (condition.isNegated === true);
+      }
       case 'destination': {
         const isNamed = addresses?.some((address) => condition.networks.some((one) => inNetwork(address, one))) ?? true;
         return isNamed !== (condition.isNegated === true);
@@ -105,6 +113,19 @@ function admitsStrangers({ rules, uplink = '' }: Policy, { protocol, port, addre
   return rules.find(({ conditions }) => conditions.every(holds))?.allows ?? false;
 }
 
-/** The ports that answer everybody, although the firewall admits nobody or only some to them. */
-export const openDespite = (policy: Policy, ports: readonly PublishedPort[]): PublishedPort[] =>
-  ports.filter((port) => !admitsStrangers(policy, port));
+const names = ({ conditions }: Rule, { protocol, port }: PublishedPort) =>
+  conditions.some((one) => one.on === 'port' && one.ranges.some(([from, to]) => from <= port && port <= to)) &&
+  conditions.every((one) => one.on !== 'protocol' || one.name === protocol);
+
+/**
+ * The ports that are closed to strangers and to the network of the address `own`, although no rule names them. A rule
+ * that does shows that the administrator has decided.
+ */
+export const closedByDefault = (policy: Policy, ports: readonly PublishedPort[], own?: IpAddress): PublishedPort[] =>
+  ports.filter(
+    (port) =>
+      !port.isIncidental &&
+      !admits(policy, port) &&
+      !admits(policy, port, own) &&
+      !policy.rules.some((rule) => names(rule, port)),
+  );

@@ -14,8 +14,9 @@ export class NodeFaults implements FaultReporter {
     const before = this.causes.get(fault);
     if (cause === undefined) this.causes.delete(fault);
     else this.causes.set(fault, oneLine(cause, MAX_TEXT) || fault);
-    // `skein up` reads this fault's text as soon as it has published a port.
-    const isNews = fault === 'FirewallBypassed' && before !== this.causes.get(fault);
+    // `skein up` reads the text of these faults as soon as it has published a port.
+    const isNews =
+      (fault === 'FirewallClosesPorts' || fault === 'PublishedPortInUse') && before !== this.causes.get(fault);
     if (isNews || (before !== undefined) !== this.causes.has(fault)) this.onChange();
   }
 

@@ -121,7 +121,7 @@ const lastNarrowed = new WeakMap<ServicePortState, ServicePortState>();
  * The same object as the last time if it has lost the same addresses, so that a lasting conflict is not rendered at
  * every sync.
  */
-function narrowed(port: ServicePortState, next: ServicePortState): ServicePortState {
+export function narrowed(port: ServicePortState, next: ServicePortState): ServicePortState {
   const last = lastNarrowed.get(port);
   if (last && isDeepStrictEqual(last, next)) return last;
   lastNarrowed.set(port, next);

@@ -99,6 +99,11 @@ export class LocalhostPorts {
     return this.handovers.size > 0 ? HANDOVER_RETRY_MS : Infinity;
   }
 
+  /** Whether the agent listens on a port such as `53/UDP`. */
+  isOpen(name: string): boolean {
+    return this.opened.has(name);
+  }
+
   /** `ports` has those of older Services first. */
   async serve(ports: readonly ServicePortState[], reserved: ReadonlySet<string>): Promise<Unserved[]> {
     const { refusals, handovers, deps } = this;

@@ -13,6 +13,7 @@ import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import { ENDPOINTSLICES, PODS, SERVICES } from '../../api/resource.js';
+import { blockedOn } from '../../api/skein/blocked-ports.js';
 import type { ClusterIpv6 } from '../../api/skein/cluster-ipv6.js';
 import { entryOf } from '../../api/skein/port-scope.js';
 import { keyOf } from '../../api/object.js';
@@ -34,6 +35,7 @@ import { IptablesProxier } from './iptables-proxier.js';
 import type { LocalhostPorts } from './localhost-ports.js';
 import type { HealthCheck, Owner, MappedAddress, ProxyState } from './model.js';
 import { reachableSlices, type EndpointHosts } from './host-endpoints.js';
+import { PortConflicts } from './port-conflicts.js';
 import { ProgrammingLatency } from './programming-latency.js';
 import type { Proxier } from './proxier.js';
 import type { AgentHeartbeat } from './agent-heartbeat.js';
@@ -175,6 +177,7 @@ class NodeProxy implements Proxy {
   private readonly work: SharedWork;
   private readonly dead: DeadEndpoints | undefined;
   private readonly firewall: HostFirewall | undefined;
+  private readonly conflicts: PortConflicts | undefined;
 
   constructor(
     private readonly deps: ProxyDeps,
@@ -200,7 +203,7 @@ class NodeProxy implements Proxy {
     this.work = new SharedWork(deps, 'proxy');
     this.dead = options.mode === 'iptables' ? new DeadEndpoints(deps, () => deps.nodes?.list() ?? []) : undefined;
     const { hostFirewall, mode } = options;
-    this.firewall = hostFirewall && new HostFirewall(deps, mode === 'iptables' ? hostFirewall : 'ignore');
+    this.firewall = hostFirewall && new HostFirewall(deps, mode === 'iptables' && hostFirewall === 'enforce');
     this.health = new HealthServers(
       { clock: deps.clock, isNodeEligible: () => isEligible(deps.nodes?.get('', options.nodeName)) },
       {
@@ -230,6 +233,14 @@ class NodeProxy implements Proxy {
     };
     this.tracker = new StateTracker(sources, options.nodeName, 'IPv4', deps.place);
     this.tracker6 = new StateTracker(sources, options.nodeName, 'IPv6');
+    const conflictSources = {
+      services: this.services,
+      pods: this.pods,
+      nodeName: options.nodeName,
+      isOnLocalhost: (port: string) => this.localhost?.isOpen(port) === true,
+      onChange: () => this.controller.queue.add(KEY),
+    };
+    this.conflicts = mode === 'iptables' ? new PortConflicts(deps, conflictSources) : undefined;
     this.controller = new Controller(deps, {
       name: 'proxy',
       fault: 'ServiceProxyFailing',
@@ -280,7 +291,7 @@ class NodeProxy implements Proxy {
       },
     });
     this.deps.nodes?.addHandler({
-      onUpsert: (node, before) => (sameJson(node.status?.addresses, before?.status?.addresses) ? undefined : wake()),
+      onUpsert: (node, before) => (sameJson(claimsOf(node), before && claimsOf(before)) ? undefined : wake()),
       onDelete: wake,
     });
     // A large sync overruns the monitor of rules, so missed events alone must not cause the next one.
@@ -306,6 +317,7 @@ class NodeProxy implements Proxy {
     this.ignoreEvents();
     await this.controller.stop();
     this.dead?.stop();
+    this.conflicts?.stop();
     await this.firewall?.stop();
     await Promise.all([this.services, this.slices, this.pods].map((informer) => informer.stop()));
     await this.health.stop();
@@ -332,25 +344,28 @@ class NodeProxy implements Proxy {
     const observe = this.latency.begin();
     this.health.syncBegan();
     const reserved = await this.reservations();
-    const state = await this.work.run(this.tracker.steps(reserved, this.work.isQuarantined));
+    const wanted = await this.work.run(this.tracker.steps(reserved, this.work.isQuarantined));
     const prefix = this.options.mode === 'iptables' ? this.deps.ipv6?.current?.prefix : undefined;
-    const state6 =
+    const wanted6 =
       prefix === undefined ? undefined : await this.work.run(this.tracker6.steps(reserved, this.work.isQuarantined));
+    const conflicts = await this.conflicts?.find(wanted6 ? [wanted, wanted6] : [wanted], reserved);
+    const [state, state6] = [conflicts?.spare(wanted) ?? wanted, wanted6 && (conflicts?.spare(wanted6) ?? wanted6)];
     const published = this.publishedIn(state6 ? [state, state6] : [state]);
     const podRanges = [clusterCidr, prefix].flatMap((one) => parseNetwork(one) ?? []);
     await this.firewall?.prepare(published, podRanges, full);
     await this.work.charging(state.suspect, () => this.proxier.sync(this.withPodRange(state, clusterCidr), full));
     observe();
     if (prefix !== undefined && state6) await this.syncIpv6(prefix, state6, full);
-    this.firewall?.settle(published);
+    this.firewall?.settle(published, parseAddress(this.deps.place?.own));
     this.dead?.update([...state.services, ...(state6?.services ?? [])]);
     this.health.syncSucceeded();
     const rejected = [...(this.proxier.rejected ?? []), ...(this.ipv6?.rejected ?? [])];
     const checks = [...(state6?.healthChecks ?? []), ...state.healthChecks];
     // This comes first, since it releases the ports that health checks need.
-    const notOnLocalhost = await this.serveLocalhost(state, checks, reserved);
+    const notOnLocalhost = await this.serveLocalhost(wanted, checks, reserved);
     const unserved = await this.serveHealthChecks(checks);
     this.problems.report([
+      ...(conflicts?.problems ?? []),
       ...rejected.flatMap(([owner, why]) =>
         this.problemOf(owner, 'RulesRejected', `this node cannot apply its rules: ${why}`),
       ),
@@ -487,6 +502,9 @@ class NodeProxy implements Proxy {
 /** What the rules of Services take from this node's Node. */
 const placeOf = (node: Node | undefined) =>
   node && [zoneOf(node), entryOf(node), node.spec?.podCIDR, node.spec?.podCIDRs, node.status?.addresses];
+
+/** What the rules take from any Node. */
+const claimsOf = (node: Node) => [node.status?.addresses, blockedOn(node, 'PublishedPortInUse').message];
 
 const isEligible = (node: Node | undefined): boolean =>
   node?.metadata.deletionTimestamp === undefined && !node?.spec?.taints?.some(({ key }) => key === SCALE_DOWN_TAINT);

@@ -12,7 +12,7 @@ export function publishedPorts(state: ProxyState, loadBalancers: ReadonlySet<str
     if (service.isElsewhere) continue;
     if (externalIps.length + loadBalancerIps.length > 0 || (port > 0 && loadBalancers.has(owner)))
       ports.push({ owner, protocol, port, addresses: [...externalIps, ...loadBalancerIps] });
-    if (nodePort > 0) ports.push({ owner, protocol, port: nodePort });
+    if (nodePort > 0) ports.push({ owner, protocol, port: nodePort, isIncidental: loadBalancers.has(owner) });
   }
   for (const { pod, protocol, hostIp, hostPort } of state.hostPorts) {
     if (hostIp !== '' && specialRangeOf(hostIp) === 'loopback') continue;

@@ -14,7 +14,6 @@ import { seededRandom } from '../../../src/base/random.js';
 import { Informer } from '../../../src/client/informer.js';
 import { readFootprint } from '../../../src/installation/observe.js';
 import { HostFirewall } from '../../../src/node/firewall/host-firewall.js';
-import { bypassedFirewall } from '../../../src/node/firewall/inspection.js';
 import { NodeNetwork } from '../../../src/node/network/network.js';
 import { createProxy } from '../../../src/node/proxy/proxy.js';
 import { runOrThrow } from '../../../src/platform/host/command.js';
@@ -50,7 +49,10 @@ describe("the pod network on a machine with others' rules", function () {
       { nodeName: `n${i}`, stateDir: `${lab.directory}/n${i}`, serviceCidr: '10.96.0.0/12', verifyIntervalMs: 300 },
     );
   const [first, second] = [networkOf(1), networkOf(2)];
-  const proxy = createProxy({ ...deps, command, faults }, { mode: 'iptables', nodeName: 'n1', hostFirewall: 'warn' });
+  const proxy = createProxy(
+    { ...deps, command, faults },
+    { mode: 'iptables', nodeName: 'n1', hostFirewall: 'enforce' },
+  );
   const sh = (script: string) => runOrThrow(command, 'sh', ['-ec', script]);
   let remote: Awaited<ReturnType<TwoNodes['pod']>>;
 
@@ -105,7 +107,7 @@ describe("the pod network on a machine with others' rules", function () {
     });
   }
 
-  it('reports a port that is open despite the firewall', async () => {
+  it('names a published port that the firewall closes', async () => {
     await sh(UFW);
     const ports = [
       { containerPort: 80, hostPort: 8088 },
@@ -117,16 +119,16 @@ describe("the pod network on a machine with others' rules", function () {
       status: { podIP: '10.244.1.2', phase: 'Running' },
     } as Pod);
     await proxy.start();
-    const message = 'open despite ufw: 8088/tcp (default/web)';
-    assert.equal(await until(() => faults.get('FirewallBypassed')), message);
-    assert.equal(await bypassedFirewall(command), message);
-    await until(() => reaches(lab.node(2), '192.0.2.1:8088'));
+    const message = 'ufw closes 8088/tcp (default/web). To open: `ufw allow 8088/tcp`';
+    assert.equal(await until(() => faults.get('FirewallClosesPorts')), message);
+    await until(() => reaches(lab.node(1), '192.0.2.1:8088'));
+    assert.equal(await reaches(lab.node(2), '192.0.2.1:8088'), false);
     await proxy.stop();
   });
 
   it("applies the firewall's rules to it, and follows a change that it has seen twice", async () => {
     const clock = new ManualClock();
-    const firewall = new HostFirewall({ clock, command, faults }, 'enforce');
+    const firewall = new HostFirewall({ clock, command, faults }, true);
     const ports = [{ owner: 'default/web', protocol: 'tcp', port: 8088 }];
     const pass = async () => {
       await clock.advance(5_000);
@@ -135,18 +137,19 @@ describe("the pod network on a machine with others' rules", function () {
     };
     const isOpen = () => reaches(lab.node(2), '192.0.2.1:8088');
     await pass();
-    assert.equal(await bypassedFirewall(command), undefined);
+    assert.equal(await isOpen(), false);
     await sh('iptables -A ufw-user-input -s 192.0.2.2 -p tcp --dport 8088 -j ACCEPT');
     await pass();
     assert.equal(await isOpen(), false);
     await pass();
     await until(isOpen);
+    assert.equal(faults.get('FirewallClosesPorts'), undefined);
     await firewall.stop();
   });
 
   it('keeps those rules if the agent starts while the firewall reloads', async () => {
     const table = await sh('nft list table inet skein-firewall; iptables -F ufw-before-input');
-    const firewall = new HostFirewall({ clock: new ManualClock(), command }, 'enforce');
+    const firewall = new HostFirewall({ clock: new ManualClock(), command }, true);
     await firewall.prepare([{ owner: 'default/web', protocol: 'tcp', port: 8088 }], [], true);
     assert.equal(await sh('nft list table inet skein-firewall'), table);
     await firewall.stop();

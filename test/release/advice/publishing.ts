@@ -1,7 +1,7 @@
 /** Deployments from Git, and published ports behind a real ufw. */
 import { composeFile, IMAGE } from '../../e2e/harness/git.js';
 import { GitServer, type Changes, type Clone } from '../../e2e/harness/git-server.js';
-import { app, inTurn, restart, ROLLED_OUT, type Act, type Suite } from './case.js';
+import { app, inTurn, ROLLED_OUT, type Act, type Suite } from './case.js';
 
 const server = new GitServer();
 let clone: Clone;
@@ -53,12 +53,20 @@ export const publishing: Suite = {
       provoke: `skein git remove home --yes; ${app()}${ROLLED_OUT}
         ufw allow 6443,7443,10250/tcp; ufw allow 8472/udp; ufw --force enable
         kubectl expose deployment app --port 5432 --type LoadBalancer`,
-      expect: { NodeFirewallBypassed: [/open despite ufw: 5432\/tcp \(default\/app/, /`hostFirewall: enforce`/] },
-      fix: restart(1, '--host-firewall', 'enforce'),
+      expect: { NodeFirewallClosesPorts: [/ufw closes 5432\/tcp \(default\/app/, /`ufw allow 5432\/tcp`/] },
+      fix: 'ufw allow 5432/tcp',
+    },
+    {
+      when: 'a port is published on which a program listens',
+      provoke: `ufw allow 2222/tcp; busybox httpd -f -p 2222 >/dev/null 2>&1 & echo $! >program.pid
+        until ss -Hltn | grep -q :2222; do sleep 0.1; done
+        kubectl expose deployment app --name taken --port 2222 --type LoadBalancer`,
+      expect: { NodePublishedPortInUse: [/programs listen on 2222\/tcp \(default\/taken/, /stop these programs/] },
+      fix: 'kill "$(cat program.pid)"',
     },
     {
       when: "nftables is missing for the firewall's rules",
-      provoke: 'uninstall nft; ufw allow 5432/tcp',
+      provoke: 'uninstall nft; ufw allow 5433/tcp',
       expect: { NodeFirewallUnenforced: [/nft/, /Install nftables/] },
       fix: 'reinstall nft',
     },

@@ -1,17 +1,15 @@
 import assert from 'node:assert/strict';
-import { openPortsMessage, openPortWarnings } from '../../../../src/api/skein/open-ports.js';
+import { closedPortsMessage, closedPortWarnings } from '../../../../src/api/skein/blocked-ports.js';
 import type { Node } from '../../../../src/api/types/core-v1.js';
+import { requireAddress } from '../../../../src/base/ip-address.js';
 import { firewalldRules } from '../../../../src/node/firewall/firewalld-zones.js';
-import { openDespite, type Rule } from '../../../../src/node/firewall/policy.js';
+import { admits, closedByDefault, type Rule } from '../../../../src/node/firewall/policy.js';
 import { renderTable } from '../../../../src/node/firewall/table.js';
 import { ufwRules } from '../../../../src/node/firewall/ufw.js';
 
 const published = (port: number, owner = 'shop/db') => ({ owner, protocol: 'tcp', port });
 const closedOf = (rules: Rule[], ...ports: number[]) =>
-  openDespite(
-    { firewall: 'ufw', rules, uplink: 'eth0' },
-    ports.map((port) => published(port)),
-  ).map(({ port }) => port);
+  ports.filter((port) => !admits({ firewall: 'ufw', rules, uplink: 'eth0' }, published(port)));
 const chainOf = (rules: Rule[], family: string) =>
   renderTable(rules, [], []).split(`chain rules-${family} {\n    `)[1]?.split('\n  }')[0]?.split('\n    ');
 
@@ -60,17 +58,33 @@ trusted
     ]);
   });
 
-  it('make `skein up` warn of the ports of its own namespace, and of a list that was cut', () => {
-    const node = (name: string, maxNamed: number) => {
-      const message = openPortsMessage('ufw', [published(5432), published(80, 'blog/web')], maxNamed);
+  it('are reported only for a port that nobody has decided about', () => {
+    const listing = `-P INPUT DROP
+-A ufw-user-input -p tcp -m tcp --dport 81 -j DROP
+-A ufw-user-input -s 198.51.100.7/32 -p tcp -m tcp --dport 82 -j ACCEPT
+-A ufw-user-input -p udp -m udp --dport 83 -j ACCEPT
+-A ufw-user-input -s 192.168.1.0/24 -j ACCEPT`;
+    const policy = { firewall: 'ufw', rules: ufwRules(listing, 'IPv4'), uplink: 'eth0' } as const;
+    const ports = [...[80, 81, 82, 83].map((port) => published(port)), { ...published(30_080), isIncidental: true }];
+    const closedAt = (own: string) => closedByDefault(policy, ports, requireAddress(own)).map(({ port }) => port);
+    assert.deepEqual([closedAt('198.51.100.18'), closedAt('192.168.1.10')], [[80, 83], []]);
+  });
+
+  it("make `skein up` name the project's closed ports with the command, and a list that was cut", () => {
+    const node = (name: string, firewall: 'ufw' | 'firewalld', others: number) => {
+      const ofBlog = Array.from({ length: others }, (_, index) => published(80 + index, 'blog/web'));
+      const message = closedPortsMessage(firewall, [published(5432), ...ofBlog]);
       return {
         metadata: { name },
-        status: { conditions: [{ type: 'skein.dev/FirewallBypassed', status: 'True', message }] },
+        status: { conditions: [{ type: 'skein.dev/FirewallClosesPorts', status: 'True', message }] },
       } as Node;
     };
-    const [whole, cut] = openPortWarnings([node('a', 2), node('b', 2), node('c', 1)], 'shop');
-    assert.match(whole ?? '', /^open despite the firewall of a, b: 5432\/tcp\. /);
-    assert.match(cut ?? '', /of c: the ports that `skein check` lists there/);
-    assert.deepEqual(openPortWarnings([node('a', 2)], 'other'), []);
+    const nodes = [node('a', 'ufw', 1), node('b', 'ufw', 2), node('c', 'firewalld', 0), node('d', 'ufw', 20)];
+    assert.deepEqual(closedPortWarnings(nodes, new Set(['shop/db'])), [
+      'the firewall of a, b closes 5432/tcp; to open, run there: ufw allow 5432/tcp',
+      'the firewall of c closes 5432/tcp; to open, run there: firewall-cmd --permanent --add-port=5432/tcp; firewall-cmd --reload',
+      'the firewall of d closes more published ports than it can name; see skein status',
+    ]);
+    assert.deepEqual(closedPortWarnings(nodes.slice(0, 3), new Set(['other/db'])), []);
   });
 });
