@@ -77,13 +77,12 @@ describe("a machine's firewall", function () {
 
   describe('ufw', () => {
     before(async () => {
-      await sh(`ufw allow 6443,7443,10250/tcp; ufw allow 8472/udp; ufw deny ${LOAD_BALANCER}; ufw --force enable`);
+      await sh(`ufw allow 6443,7443,10250/tcp; ufw allow 8472/udp; ufw --force enable`);
       await restart();
       await deployWeb();
     });
 
     it('closes ports by default, which up and status name unless a rule does', async () => {
-      await sh(`ufw delete deny ${LOAD_BALANCER}`);
       const { stderr } = await project.must('up');
       assert.match(stderr, /the firewall of h1 closes 5432\/tcp; to open, run there: ufw allow 5432\/tcp/);
       await untilOpen([], []);

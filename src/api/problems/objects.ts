@@ -5,6 +5,7 @@
 import { SERVICE_LABEL } from '../skein/compose-labels.js';
 import { hasStopped } from '../skein/docker-annotations.js';
 import { ADDRESS, POOL } from '../skein/load-balancer-annotations.js';
+import { OUT_OF_SCOPE, SCOPE_REMEDY } from '../skein/port-scope.js';
 import { keyOf, type KubeObject, type Stored } from '../object.js';
 import {
   DAMAGED,
@@ -212,6 +213,18 @@ function withoutAddress(
   if (spec?.type !== 'LoadBalancer' || status?.loadBalancer?.ingress?.length) return undefined;
   const sinceMs = timeOf(metadata.creationTimestamp) ?? nowMs;
   const refusal = events.find(({ reason }) => reason === 'AddressNotAssigned');
+  const remote = refusal ? undefined : events.find(({ reason }) => reason === OUT_OF_SCOPE);
+  if (remote) {
+    const cause = 'No node of the network on which its ports open can serve it.';
+    return {
+      summary: 'has no address',
+      dependsOn: [],
+      severity: 'warning',
+      cause,
+      remedy: SCOPE_REMEDY,
+      message: remote.message?.replace(SCOPE_REMEDY, '').trim(),
+    };
+  }
   if (!refusal && nowMs - sinceMs < SERVICE_PATIENCE_MS) return undefined;
   const needsPool =
     hasAddressPools || spec.loadBalancerIP || [...ADDRESS, ...POOL].some((name) => metadata.annotations?.[name]);

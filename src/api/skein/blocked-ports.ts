@@ -1,4 +1,4 @@
-/** The messages of the Node conditions about published ports that do not answer. Nodes write them, and `up` reads them. */
+/** The Node conditions about published ports that do not answer. Nodes write their messages, and `up` reads them. */
 import { conditionTypeOf } from '../problems/node-faults.js';
 import type { Node } from '../types/core-v1.js';
 

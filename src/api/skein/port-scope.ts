@@ -11,6 +11,12 @@ export const PUBLIC_PORTS = 'skein.dev/public-ports';
 export const PUBLISHED_FROM = 'skein.dev/published-from';
 export const SCOPE_CONDITION = 'skein.dev/OpenOnNodes';
 
+/** The reason of the Event on a load balancer that no node of its scope can serve. */
+export const OUT_OF_SCOPE = 'NoNodeInScope';
+export const SCOPE_REMEDY =
+  'Bring a machine of that network back, and keep a proxy or `mode: host` there with a constraint. ' +
+  '`skein down` and `skein up` choose the network anew; `x-skein: {public: true}` opens the ports on every node.';
+
 type Annotated = Pick<Service, 'metadata'>;
 
 export const isPublished = ({ metadata }: Annotated): boolean => metadata.annotations?.[PUBLISHED_PORTS] === 'true';

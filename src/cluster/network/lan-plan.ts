@@ -74,6 +74,6 @@ export function planNetwork({ self, networks, neighbours }: LanFacts): string | 
   // An interface that is down has no network.
   if (network === undefined) return networkOf(self);
   const values = [self, ...neighbours].toSorted((a, b) => compareText(ageOf(a), ageOf(b))).map(networkOf);
-  const [id] = (values.find(Boolean) ?? self.metadata.uid ?? '').split(' ', 1);
-  return `${id} ${network}`;
+  const id = values.find(Boolean)?.split(' ', 1)[0] ?? self.metadata.uid;
+  return id && `${id} ${network}`;
 }

@@ -171,10 +171,11 @@ function addService(draft: Draft, name: string, spec: ServiceSpec, annotations: 
 }
 
 /** Where Docker would open the ports of a new Service. A deployed one keeps what it has, wherever `up` runs next. */
-function originOf({ context: { options } }: Draft, name: string): string | undefined {
+function originOf({ context: { options, project } }: Draft, name: string): string | undefined {
   const live = options.existing?.find(({ kind, metadata }) => kind === 'Service' && metadata.name === name);
   if (live) return live.metadata.annotations?.[PUBLISHED_FROM];
-  const own = options.machines?.own?.node;
+  // A Git source's runner is on any machine.
+  const own = project.commit ? undefined : options.machines?.own?.node;
   return own?.spec?.unschedulable ? undefined : own?.metadata.name;
 }
 

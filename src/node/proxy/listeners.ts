@@ -50,7 +50,7 @@ export function collides(listener: Listener, wish: Wish, isOfMachine: (ip: IpAdd
   return listener.address === undefined ? isOfMachine(wish.address) : listener.address === wish.address;
 }
 
-/** The state with only the ports and addresses that `mayHave` allows. A port that loses nothing stays the same object. */
+/** Keeps the ports and addresses that `mayHave` allows. A port that loses nothing stays the same object. */
 export function restricted<T extends ProxyState>(state: T, mayHave: (wish: Wish) => boolean): T {
   const wishOf = (kind: Wish['kind'], owner: string, protocol: Protocol, ip: IpAddress) => ({
     kind,

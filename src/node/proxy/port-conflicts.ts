@@ -3,10 +3,10 @@
  * A rule for another node's address would take the connections of this machine to the program there.
  */
 import { blockedOn, PORT_IN_USE, PORT_RELEASED, portInUseText, portText } from '../../api/skein/blocked-ports.js';
-import type { KubeObject } from '../../api/object.js';
+import type { Stored } from '../../api/object.js';
 import type { Node, Pod, Service } from '../../api/types/core-v1.js';
 import type { IpAddress } from '../../base/ip-address.js';
-import type { Lister } from '../../client/informer.js';
+import type { Informer, Lister } from '../../client/informer.js';
 import type { Problem, ProblemReporterDeps } from '../../client/problem-reporter.js';
 import type { Reservations } from './claims.js';
 import { restricted, type Listener, type Wish } from './listeners.js';
@@ -19,8 +19,8 @@ export interface PortConflictsDeps extends ProgramPortsDeps, ProblemReporterDeps
 }
 
 export interface ConflictSources {
-  readonly services: Lister<Service>;
-  readonly pods: Lister<Pod>;
+  readonly services: Pick<Informer<Service>, 'get'>;
+  readonly pods: Pick<Informer<Pod>, 'get'>;
   readonly nodeName: string;
   /** Whether the agent serves a port such as `53/UDP` at 127.0.0.1. */
   isOnLocalhost(port: string): boolean;
@@ -37,7 +37,7 @@ const addressesOf = (node: Node | undefined) => (node?.status?.addresses ?? []).
 export class PortConflicts {
   private readonly programs: ProgramPorts;
   private ingressPorts: ReadonlySet<string> = new Set();
-  private reported: readonly KubeObject[] = [];
+  private reported: readonly Stored[] = [];
 
   constructor(
     private readonly deps: PortConflictsDeps,
@@ -85,7 +85,7 @@ export class PortConflicts {
     });
     const objects = new Map(problems.map(({ object }) => [object.metadata.uid, object]));
     for (const { kind, metadata } of this.reported) {
-      const object = objects.has(metadata.uid ?? '') ? undefined : find(kind, metadata.namespace, metadata.name);
+      const object = objects.has(metadata.uid) ? undefined : find(kind, metadata.namespace, metadata.name);
       if (object) this.deps.recorder?.event(object, 'Normal', PORT_RELEASED, `no program on ${nodeName} has its ports`);
     }
     this.reported = [...objects.values()];

@@ -27,7 +27,7 @@ export const STRANGER = { IPv4: requireAddress('192.88.99.1'), IPv6: requireAddr
 
 const LOCAL_NETWORKS = [...PRIVATE_NETWORKS, ...['127.0.0.0/8', '169.254.0.0/16', 'fe80::/10'].map(requireNetwork)];
 
-/** The last address of a node's range, and a pattern with its mask that matches the last address of every such range. */
+/** The last address of a node's range, and a pattern with its mask that matches that of every node. */
 function markersOf(cluster: IpNetwork, own: IpNetwork): Record<'own' | 'any' | 'mask', IpAddress> {
   const isIpv6 = ipFamilyOf(own) === 'IPv6';
   const bits = isIpv6 ? 128 : 32;

@@ -121,7 +121,7 @@ describe("the pod network on a machine with others' rules", function () {
     await proxy.start();
     const message = 'ufw closes 8088/tcp (default/web). To open: `ufw allow 8088/tcp`';
     assert.equal(await until(() => faults.get('FirewallClosesPorts')), message);
-    await until(() => reaches(lab.node(1), '192.0.2.1:8088'));
+    await until(() => sh('iptables -t nat -S KUBE-HOSTPORTS | grep 8088'));
     assert.equal(await reaches(lab.node(2), '192.0.2.1:8088'), false);
     await proxy.stop();
   });

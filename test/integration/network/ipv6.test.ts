@@ -84,7 +84,7 @@ describe('IPv6 beside IPv4', function () {
       );
       networks.push(network);
       await network.start();
-      const proxy = createProxy({ ...deps, command, ipv6 }, { mode: 'iptables', nodeName: `n${i}` });
+      const proxy = createProxy({ ...deps, command, ipv6, nodes }, { mode: 'iptables', nodeName: `n${i}` });
       proxies.push(proxy);
       await proxy.start();
     }
@@ -156,6 +156,20 @@ describe('IPv6 beside IPv4', function () {
       }
     }
     assert.match(await fetchText(pod(2), `http://[${gateway}]:8088/`), /^pod1 /);
+  });
+
+  it('shows a forwarded client with a public address under a public one, in both families', async () => {
+    await lab.node(2).run('ip6tables-legacy', '-A', 'INPUT', '-i', 'eth0', '-j', 'ACCEPT');
+    for (const i of [1, 2]) await lab.node(i).run('ip', 'addr', 'add', `2001:db8::${i}/64`, 'dev', 'eth0', 'nodad');
+    // The pod is on the second node, so one of these connections crosses the tunnel.
+    for (const [from, to] of [
+      [1, 2],
+      [2, 1],
+    ] as const) {
+      const ask = (host: string) => fetchText(lab.node(from), `http://${host}:30080/`);
+      assert.equal(await ask(lab.addressOf(to)), 'pod2 ::ffff:192.88.99.1');
+      assert.equal(await ask(`[2001:db8::${to}]`), 'pod2 64:ff9b::c058:6301');
+    }
   });
 
   it('leaves nothing to do, and addresses as they are after a restart', async () => {

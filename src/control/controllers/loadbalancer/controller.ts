@@ -19,6 +19,7 @@ import { CONFIGMAPS, ENDPOINTSLICES, INGRESSCLASSES, INGRESSES, NODES, SERVICES 
 import type { ConfigMap, Service } from '../../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';
 import { ingressSettingOf } from '../../../api/skein/ingress-peers.js';
+import { OUT_OF_SCOPE, SCOPE_REMEDY } from '../../../api/skein/port-scope.js';
 import { Controller } from '../../../client/controller.js';
 import type { Informer } from '../../../client/informer.js';
 import type { SharedDeps } from '../deps.js';
@@ -182,6 +183,7 @@ function assignmentWriter(deps: SharedDeps, retry: () => void) {
   async function putStatus(service: Stored<Service>, assignment: Assignment | undefined): Promise<void> {
     if (!assignment) return;
     if (assignment.waiting !== undefined) say(service, 'WaitingForAddress', assignment.waiting, 'Normal');
+    else if (assignment.isOutOfScope) say(service, OUT_OF_SCOPE, `${assignment.problem}. ${SCOPE_REMEDY}`);
     else say(service, assignment.shadowing ? 'PortsShadowed' : 'AddressNotAssigned', assignment.problem ?? '');
     const before = (service.status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip);
     const { conditions: old = [], ...rest } = service.status ?? {};

@@ -55,6 +55,8 @@ export interface Assignment {
   /** Why there are none or too few, or whom they are in the way of. */
   readonly problem?: string;
   readonly shadowing?: boolean;
+  /** Only nodes outside the scope of its published ports could serve it. */
+  readonly isOutOfScope?: boolean;
   /** Why there are none for now, although nothing is wrong with the Service. */
   readonly waiting?: string;
   /** The ports of the nodes that are this Service's, also while it has no address. */
@@ -185,7 +187,8 @@ function onNodesOf(service: Service, { nodes, endpoints }: Situation, taken: Tak
     return refused(`no ready node has an ${familiesOf(service).join(' or ')} address`);
   const ports = nodePortsOf(service);
   taken.addOnNodes(service, ports);
-  if (ips.length === 0 && isBound && serving.length > 0) return { ips, ports, problem: outOfScope(service, isLocal) };
+  if (isBound && wanted.length === 0 && serving.length > 0)
+    return { ips: [], ports, problem: outOfScope(service, isLocal), isOutOfScope: true };
   if (ips.length === 0) {
     const why = isLocal
       ? 'no ready node has a ready pod, which the external traffic policy Local needs'
@@ -199,11 +202,7 @@ function onNodesOf(service: Service, { nodes, endpoints }: Situation, taken: Tak
 
 function outOfScope(service: Service, isLocal: boolean): string {
   const names = scopeNamesOf(service)?.slice(0, 5).join(', ');
-  const lack = isLocal ? 'has a ready pod; tie the service to that network with a constraint' : 'is ready';
-  return (
-    `its ports open only on the network of ${names}, where no node ${lack}. ` +
-    '`skein down` and `skein up` choose the network anew, and `x-skein: {public: true}` opens them on every node'
-  );
+  return `its ports open only on the network of ${names}, where no node ${isLocal ? 'has a ready pod' : 'is ready'}`;
 }
 
 const familiesOf = ({ spec }: Service): readonly Family[] =>

@@ -28,7 +28,7 @@ export function portScopeController(deps: SharedDeps): Controller {
   });
   const undecided = new Set<string>();
   pods.addHandler({
-    onUpsert: ({ metadata: { namespace = '' } }) =>
+    onUpsert: ({ metadata: { namespace } }) =>
       undecided.delete(namespace) ? services.byIndex(BY_NAMESPACE, namespace).forEach(wake) : undefined,
   });
 

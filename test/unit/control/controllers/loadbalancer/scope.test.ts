@@ -1,6 +1,6 @@
 /** The nodes that open the published ports of Compose. */
 import assert from 'node:assert/strict';
-import { NODES, PODS, SERVICES } from '../../../../../src/api/resource.js';
+import { EVENTS, NODES, PODS, SERVICES } from '../../../../../src/api/resource.js';
 import { entryOf, opensPorts, scopeNamesOf } from '../../../../../src/api/skein/port-scope.js';
 import { requireNetwork } from '../../../../../src/base/ip-address.js';
 import { planNetwork } from '../../../../../src/cluster/network/lan-plan.js';
@@ -90,6 +90,17 @@ describe('the scope of published ports', () => {
     const nodeAffinity = { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, preference }] };
     await run('home', { affinity: { nodeAffinity } });
     assert.deepEqual(await addresses(), [SERVER]);
+  });
+
+  it('leaves the Service without an address while its network is down, and says why', async () => {
+    await run('home');
+    await publish();
+    const home: Json = await h.client.get(NODES, '', 'home');
+    await h.client.updateStatus(NODES, { ...home, status: { ...home.status, conditions: [] } });
+    await settle();
+    assert.deepEqual(await addresses(), []);
+    const { items } = await h.client.list(EVENTS);
+    assert.match(items.map(({ message }) => message).join(), /only on the network of home, where no node is ready/);
   });
 
   it('outlasts its machines, and passes to no other one that takes a name', async () => {
