@@ -59,7 +59,7 @@ export const NODE_FAULTS = {
   FirewallUnenforced: [
     'critical',
     "cannot apply its firewall's rules to published ports",
-    'Install nftables there, and check that the firewall runs.',
+    'Install nftables there, and check that the firewall runs. Until then these ports may stay closed.',
   ],
   RoutesCollide: [
     'warning',

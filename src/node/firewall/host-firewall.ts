@@ -32,6 +32,7 @@ export class HostFirewall {
   private known: { readonly inForce: Policy | undefined; readonly latest: Policy | undefined } | undefined;
   private readFailure: string | undefined;
   private readings = 0;
+  private lacksTable = false;
   private written: string | undefined;
   private work: Promise<void> = Promise.resolve();
   private isQueued = false;
@@ -41,8 +42,15 @@ export class HostFirewall {
   constructor(
     private readonly deps: { readonly clock: Clock; readonly command: Command; readonly faults?: FaultReporter },
     private readonly isEnforcing: boolean,
+    /** Is called when {@link isUnprotected} changes. */
+    private readonly onChange: () => void = () => undefined,
   ) {
     this.reader = new PolicyReader(deps.command);
+  }
+
+  /** A firewall is on, and the kernel has no table of its rules. The proxy then opens no port to other machines. */
+  get isUnprotected(): boolean {
+    return this.lacksTable;
   }
 
   /**
@@ -92,6 +100,10 @@ export class HostFirewall {
     else if (isReadDue) await this.read();
     const failure = await this.enforce().then(() => this.readFailure, errorText);
     this.deps.faults?.set('FirewallUnenforced', failure);
+    const isOn = failure !== undefined && this.known?.inForce !== undefined;
+    const lacksTable = isOn && !(await this.hasTable().catch(() => !this.lacksTable));
+    if (lacksTable !== this.lacksTable) this.onChange();
+    this.lacksTable = lacksTable;
     const policy = failure === undefined ? this.known?.inForce : undefined;
     const closed = policy ? closedByDefault(policy, this.ports, this.ownAddress) : [];
     const message = policy && closed.length > 0 ? closedPortsMessage(policy.firewall, closed) : undefined;

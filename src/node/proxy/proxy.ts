@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type { FaultReporter } from '../../api/problems/node-faults.js';
 import type { Command } from '../../platform/host/command.js';
 import type { Clock } from '../../base/clock.js';
-import { isSubnet, parseAddress, parseNetwork, type IpAddress } from '../../base/ip-address.js';
+import { isSubnet, parseAddress, parseNetwork, specialRangeOf, type IpAddress } from '../../base/ip-address.js';
 import { sameJson } from '../../base/same-json.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
@@ -32,6 +32,7 @@ import { HostFirewall, type FirewallMode } from '../firewall/host-firewall.js';
 import type { PublishedPort } from '../firewall/policy.js';
 import { publishedPorts } from './published-ports.js';
 import { IptablesProxier } from './iptables-proxier.js';
+import { restricted, type Wish } from './listeners.js';
 import type { LocalhostPorts } from './localhost-ports.js';
 import type { HealthCheck, Owner, MappedAddress, ProxyState } from './model.js';
 import { reachableSlices, type EndpointHosts } from './host-endpoints.js';
@@ -203,7 +204,8 @@ class NodeProxy implements Proxy {
     this.work = new SharedWork(deps, 'proxy');
     this.dead = options.mode === 'iptables' ? new DeadEndpoints(deps, () => deps.nodes?.list() ?? []) : undefined;
     const { hostFirewall, mode } = options;
-    this.firewall = hostFirewall && new HostFirewall(deps, mode === 'iptables' && hostFirewall === 'enforce');
+    const onChange = () => this.controller.queue.add(KEY);
+    this.firewall = hostFirewall && new HostFirewall(deps, mode === 'iptables' && hostFirewall === 'enforce', onChange);
     this.health = new HealthServers(
       { clock: deps.clock, isNodeEligible: () => isEligible(deps.nodes?.get('', options.nodeName)) },
       {
@@ -238,7 +240,7 @@ class NodeProxy implements Proxy {
       pods: this.pods,
       nodeName: options.nodeName,
       isOnLocalhost: (port: string) => this.localhost?.isOpen(port) === true,
-      onChange: () => this.controller.queue.add(KEY),
+      onChange,
     };
     this.conflicts = mode === 'iptables' ? new PortConflicts(deps, conflictSources) : undefined;
     this.controller = new Controller(deps, {
@@ -353,7 +355,7 @@ class NodeProxy implements Proxy {
     const published = this.publishedIn(state6 ? [state, state6] : [state]);
     const podRanges = [clusterCidr, prefix].flatMap((one) => parseNetwork(one) ?? []);
     await this.firewall?.prepare(published, podRanges, full);
-    await this.work.charging(state.suspect, () => this.proxier.sync(this.withPodRange(state, clusterCidr), full));
+    await this.work.charging(state.suspect, () => this.proxier.sync(this.forProxier(state, clusterCidr), full));
     observe();
     if (prefix !== undefined && state6) await this.syncIpv6(prefix, state6, full);
     this.firewall?.settle(published, parseAddress(this.deps.place?.own));
@@ -383,7 +385,9 @@ class NodeProxy implements Proxy {
     return { requeueAfterMs: this.work.nextPassInMs(Math.max(1, nextMs)) };
   }
 
-  private withPodRange(state: ProxyState, clusterCidr: string): ProxyState {
+  private forProxier(wanted: ProxyState, clusterCidr: string): ProxyState {
+    const isLoopback = ({ address }: Wish) => address !== undefined && specialRangeOf(address) === 'loopback';
+    const state = this.firewall?.isUnprotected ? restricted(wanted, isLoopback) : wanted;
     const [{ podCIDR, podCIDRs = [] }, whole] = [this.self?.spec ?? {}, parseNetwork(clusterCidr)];
     const ranges = [podCIDR, ...podCIDRs].flatMap((text) => parseNetwork(text) ?? []);
     return { ...state, podRange: ranges.find((range) => whole && isSubnet(range, whole)) };
@@ -486,7 +490,7 @@ class NodeProxy implements Proxy {
     let problem: string | undefined;
     try {
       await this.work.charging(state.suspect, () =>
-        proxier.sync(this.withPodRange(state, prefix), full || this.ipv6Problem !== undefined),
+        proxier.sync(this.forProxier(state, prefix), full || this.ipv6Problem !== undefined),
       );
     } catch (error) {
       problem = errorText(error);

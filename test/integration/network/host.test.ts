@@ -16,7 +16,7 @@ import { readFootprint } from '../../../src/installation/observe.js';
 import { HostFirewall } from '../../../src/node/firewall/host-firewall.js';
 import { NodeNetwork } from '../../../src/node/network/network.js';
 import { createProxy } from '../../../src/node/proxy/proxy.js';
-import { runOrThrow } from '../../../src/platform/host/command.js';
+import { runOrThrow, type Command } from '../../../src/platform/host/command.js';
 import { ManualClock } from '../../simulator/manual-clock.js';
 import { MemoryClient } from '../../simulator/memory-client.js';
 import { waiter } from '../../support/eventually.js';
@@ -107,7 +107,7 @@ describe("the pod network on a machine with others' rules", function () {
     });
   }
 
-  it('names a published port that the firewall closes', async () => {
+  it('opens no port beside a firewall whose rules it cannot apply', async () => {
     await sh(UFW);
     const ports = [
       { containerPort: 80, hostPort: 8088 },
@@ -118,6 +118,20 @@ describe("the pod network on a machine with others' rules", function () {
       spec: { nodeName: 'n1', containers: [{ name: 'c', ports }] },
       status: { podIP: '10.244.1.2', phase: 'Running' },
     } as Pod);
+    const missing = Object.assign(new Error('spawn nft ENOENT'), { code: 'ENOENT' });
+    const withoutNft: Command = {
+      run: (program, ...rest) => (program === 'nft' ? Promise.reject(missing) : command.run(program, ...rest)),
+    };
+    const options = { mode: 'iptables', nodeName: 'n1', hostFirewall: 'enforce' } as const;
+    const lacking = createProxy({ ...deps, command: withoutNft, faults }, options);
+    await lacking.start();
+    const rules = await until(() => sh('iptables -t nat -S KUBE-HOSTPORTS | grep DNAT'));
+    await lacking.stop();
+    assert.deepEqual(rules.match(/--dport \d+/g), ['--dport 8089']);
+    assert.match(faults.get('FirewallUnenforced') ?? '', /nft/);
+  });
+
+  it('names a published port that the firewall closes', async () => {
     await proxy.start();
     const message = 'ufw closes 8088/tcp (default/web). To open: `ufw allow 8088/tcp`';
     assert.equal(await until(() => faults.get('FirewallClosesPorts')), message);
