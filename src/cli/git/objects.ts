@@ -2,6 +2,7 @@
 import type { KubeObject } from '../../api/object.js';
 import * as resources from '../../api/resource.js';
 import { BUILD_SUBRESOURCE } from '../../api/skein/builds.js';
+import { INTERNAL_LABEL } from '../../api/skein/compose-labels.js';
 import {
   KEYS,
   RUNNER,
@@ -101,14 +102,24 @@ export const PREVIEW_QUOTA = {
   'services.nodeports': '0',
 };
 
-/** A preview reaches its own pods and the internet. Its node, which serves DNS, is always allowed. */
+/**
+ * A preview reaches its own pods and the internet. Its node, which serves DNS, is always allowed. Policies add up, so
+ * the one for the internet leaves out the services on `internal` networks.
+ */
 export function previewLimits(source: string, namespace: string): Wanted[] {
   const metadata = ownedBy(source, namespace);
-  const to = [{ podSelector: {} }, { ipBlock: { cidr: '0.0.0.0/0', except: PRIVATE_RANGES } }];
+  const egress = (podSelector: object, to: object) => ({
+    podSelector,
+    policyTypes: ['Egress'],
+    egress: [{ to: [to] }],
+  });
+  const notInternal = { matchExpressions: [{ key: INTERNAL_LABEL, operator: 'DoesNotExist' }] };
+  const internet = egress(notInternal, { ipBlock: { cidr: '0.0.0.0/0', except: PRIVATE_RANGES } });
   const limits = [{ type: 'Container', default: { memory: '1Gi' }, defaultRequest: { memory: '0' } }];
   return [
     [resources.RESOURCEQUOTAS, { metadata, spec: { hard: PREVIEW_QUOTA } }],
     [ref('', 'LimitRange'), { metadata, spec: { limits } }],
-    [resources.NETWORKPOLICIES, { metadata, spec: { podSelector: {}, policyTypes: ['Egress'], egress: [{ to }] } }],
+    [resources.NETWORKPOLICIES, { metadata, spec: egress({}, { podSelector: {} }) }],
+    [resources.NETWORKPOLICIES, { metadata: { ...metadata, name: `${metadata.name}-internet` }, spec: internet }],
   ];
 }

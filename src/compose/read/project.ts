@@ -37,6 +37,7 @@ export interface Project {
   readonly lookup: Lookup;
   /** Present if the files are those of a commit: no container wrote them, and nothing else is around them. */
   readonly commit?: { readonly id: string; readonly inputs: string };
+  readonly isPreview?: true;
 }
 
 export const NAMES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];

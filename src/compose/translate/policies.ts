@@ -1,4 +1,5 @@
 /** `networks` as NetworkPolicies: a service is reached from its networks, and by anybody at its published ports. */
+import { INTERNAL_LABEL } from '../../api/skein/compose-labels.js';
 import { networkLabel } from '../../api/skein/compose-networks.js';
 import type { NetworkPolicy, NetworkPolicyPeer } from '../../api/types/networking-v1.js';
 import { child, entriesOf } from '../read/tree.js';
@@ -47,6 +48,7 @@ export function addPolicies(
     const meetsAll = values.length === everyone.length;
     const limitsIngress = isIsolated || (!meetsAll && !networks.some(({ isExternal }) => isExternal));
     if (!limitsIngress && !isInternal) continue;
+    if (isInternal && project.isPreview) draft.podLabels[INTERNAL_LABEL] = 'true';
     const podSelector = {
       matchLabels: { [PROJECT_LABEL]: objectName(project.name) },
       // Without a list, the policy stays the same when a service is added.

@@ -80,5 +80,5 @@ export function asPreview(project: Project, suffix: string): Project {
     if (key === 'services') return previewServices(section, suffix);
     return key === 'volumes' || key === 'networks' ? mapEntries(section, key, unshared) : section;
   });
-  return { ...project, model };
+  return { ...project, model, isPreview: true };
 }

@@ -4,6 +4,7 @@
  * client's own project always wins, and other clients get none of them.
  */
 import { keyOf, type KubeObject, type Stored } from '../../api/object.js';
+import { policySelecting } from '../../api/policy-selection.js';
 import { PROJECT_ANNOTATION, SERVICE_LABEL } from '../../api/skein/compose-labels.js';
 import {
   isNetworkLabel,
@@ -17,6 +18,7 @@ import { composeServiceKeys, isOfProject, replicasOf } from '../../api/skein/com
 import { ALL_PORTS, dnsAliasesOf, isDnsAlias } from '../../api/skein/docker-annotations.js';
 import type { Service } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
+import type { NetworkPolicy } from '../../api/types/networking-v1.js';
 import { groupBy } from '../../base/group-by.js';
 import { parseAddress } from '../../base/ip-address.js';
 import type { Lister } from '../../client/informer.js';
@@ -75,6 +77,18 @@ function remoteClient(address: string, sources: NameSources): KubeObject | undef
   const shared = memberOf(service)?.networks.filter(({ isShared }) => isShared) ?? [];
   const labels = Object.fromEntries(shared.map(({ name }) => [networkLabel(name), '']));
   return { metadata: { ...service.metadata, labels: { ...service.metadata.labels, ...labels } } };
+}
+
+/** Compose gives a service an Egress policy exactly if all its networks are `internal`. */
+export function isInternalClient(
+  address: string,
+  sources: NameSources,
+  policies: Lister<Stored<NetworkPolicy>>,
+): boolean {
+  const client = sources.podAt(address) ?? remoteClient(address, sources);
+  if (!client) return false;
+  const closing = policies.list(client.metadata.namespace).filter(({ spec }) => spec?.policyTypes?.includes('Egress'));
+  return policySelecting({ metadata: client.metadata }, closing) !== undefined;
 }
 
 /** A service that a name may mean. With `number` or `pod`, the name is that of one of its containers. */

@@ -1,18 +1,21 @@
 /**
  * Cluster DNS of one node: answers for the cluster's zone from this peer's own memory, passes everything else on.
+ * Nothing is passed on for a service on `internal` Compose networks, because a name can carry data out.
  *
  * Until the Services are known, questions about the zone get SERVFAIL: saying "no such name" would be a lie that
  * resolvers remember.
  */
+import { PROJECT_LABEL } from '../../api/skein/compose-labels.js';
 import { KUBE_DNS, parseDnsSettings, rewriteOf, serversFor } from '../../api/skein/dns-settings.js';
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
-import { CONFIGMAPS, ENDPOINTSLICES, NAMESPACES, SERVICES } from '../../api/resource.js';
+import { CONFIGMAPS, ENDPOINTSLICES, NAMESPACES, NETWORKPOLICIES, SERVICES } from '../../api/resource.js';
 import type { ConfigMap, Namespace, Service as KubeService } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
+import type { NetworkPolicy } from '../../api/types/networking-v1.js';
 import type { Client } from '../../client/client.js';
 import { Informer } from '../../client/informer.js';
 import { decode, encode, type Answer } from 'dns-packet';
@@ -28,13 +31,23 @@ import {
 import {
   containerAddresses,
   containerName,
+  isInternalClient,
   SERVICE_INDEXES,
   SLICE_INDEXES,
   type NameSources,
 } from './container-names.js';
 import { Forwarder, type Address } from './forwarder.js';
 import { Listener, type Asker } from './listener.js';
-import { decodeQuery, encodeError, encodeReply, RCODE, type Query, type Question, type Reply } from './message.js';
+import {
+  decodeQuery,
+  encodeError,
+  encodeReply,
+  RCODE,
+  type Query,
+  type Question,
+  type Rcode,
+  type Reply,
+} from './message.js';
 import { ZoneIndex } from './zone-index.js';
 
 export interface DnsDeps {
@@ -84,6 +97,8 @@ export class DnsServer implements Service {
   private readonly settingsMap: Informer<ConfigMap>;
   private settings = parseDnsSettings();
   private readonly namespaces: Informer<Namespace>;
+  /** Those of Compose projects. */
+  private readonly policies: Informer<NetworkPolicy>;
   private readonly names: NameSources;
   private readonly requests;
 
@@ -113,6 +128,7 @@ export class DnsServer implements Service {
     this.services = new Informer(deps, SERVICES, { indexes: SERVICE_INDEXES });
     this.slices = new Informer(deps, ENDPOINTSLICES, { indexes: SLICE_INDEXES });
     this.namespaces = new Informer(deps, NAMESPACES);
+    this.policies = new Informer(deps, NETWORKPOLICIES, { labelSelector: PROJECT_LABEL });
     this.names = {
       services: this.services,
       slices: this.slices,
@@ -142,6 +158,7 @@ export class DnsServer implements Service {
       this.slices.synced,
       this.settingsMap.synced,
       this.namespaces.synced,
+      this.policies.synced,
     ]).then(() => undefined);
   }
 
@@ -167,6 +184,7 @@ export class DnsServer implements Service {
     });
     await this.settingsMap.start();
     await this.namespaces.start();
+    await this.policies.start();
     await this.services.start();
     await this.slices.start();
   }
@@ -178,6 +196,7 @@ export class DnsServer implements Service {
     await this.services.stop();
     await this.settingsMap.stop();
     await this.namespaces.stop();
+    await this.policies.stop();
   }
 
   private async respond(message: Buffer, transport: 'udp' | 'tcp', from: Asker): Promise<Buffer | undefined> {
@@ -241,19 +260,30 @@ export class DnsServer implements Service {
     return (chosen.length > 0 ? chosen : upstream()).filter((server) => !isOurs(server));
   }
 
-  private async forward(query: Query, message: Buffer, transport: 'udp' | 'tcp', { caller }: Asker): Promise<Buffer> {
+  /** The code with which this client's questions about outside names are answered here; undefined if they go on. */
+  private refusalFor({ ip }: Asker): Rcode | undefined {
+    if (!this.policies.hasSynced && this.names.podAt(ip)?.metadata.labels?.[PROJECT_LABEL]) return RCODE.SERVFAIL;
+    // Unlike a failure, this answer lets every resolver go on with its search list.
+    return isInternalClient(ip, this.names, this.policies) ? RCODE.NXDOMAIN : undefined;
+  }
+
+  private async forward(query: Query, message: Buffer, transport: 'udp' | 'tcp', from: Asker): Promise<Buffer> {
+    const refusal = this.refusalFor(from);
+    if (refusal !== undefined) return encodeError(query, refusal);
     const servers = this.serversFor(query.question.name);
     if (servers.length === 0) return encodeError(query, RCODE.REFUSED);
-    return (await this.forwarder.ask(servers, message, transport, caller)) ?? encodeError(query, RCODE.SERVFAIL);
+    return (await this.forwarder.ask(servers, message, transport, from.caller)) ?? encodeError(query, RCODE.SERVFAIL);
   }
 
   /**
    * Follows an ExternalName: within the zone once, else through the resolvers. Askers without a resolver of their own
    * need it.
    */
-  private async withAlias({ question }: Query, reply: ZoneAnswer, alias: string, { caller }: Asker): Promise<Reply> {
+  private async withAlias({ question }: Query, reply: ZoneAnswer, alias: string, from: Asker): Promise<Reply> {
     const within = this.answerHere({ name: alias, type: question.type });
     if (within) return { ...reply, answers: [...reply.answers, ...within.answers] };
+    if (this.refusalFor(from) !== undefined) return reply;
+    const { caller } = from;
     const asked = encode({
       type: 'query',
       flags: 0x0100,

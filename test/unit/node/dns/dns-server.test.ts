@@ -8,7 +8,9 @@ import { systemClock } from '../../../../src/base/clock.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { noMetrics } from '../../../../src/base/metrics.js';
 import { seededRandom } from '../../../../src/base/random.js';
-import { CONFIGMAPS, ENDPOINTSLICES, SERVICES } from '../../../../src/api/resource.js';
+import type { KubeObject } from '../../../../src/api/object.js';
+import { PROJECT_LABEL, SERVICE_LABEL } from '../../../../src/api/skein/compose-labels.js';
+import { CONFIGMAPS, ENDPOINTSLICES, NETWORKPOLICIES, SERVICES } from '../../../../src/api/resource.js';
 import type { Service } from '../../../../src/api/types/core-v1.js';
 import type { Endpoint, EndpointSlice } from '../../../../src/api/types/discovery-v1.js';
 import { DnsServer } from '../../../../src/node/dns/dns-server.js';
@@ -40,11 +42,14 @@ describe('the DNS server', () => {
   let upstreamSeen: string[];
   let upstreamSilent: boolean;
   let deadPorts: number[];
+  /** The pod that asks. */
+  let asking: KubeObject | undefined;
 
   beforeEach(async () => {
     upstreamSeen = [];
     upstreamSilent = false;
     deadPorts = [];
+    asking = undefined;
     upstream = createSocket('udp4');
     upstream.bind(0, '127.0.0.1');
     await once(upstream, 'listening');
@@ -82,12 +87,23 @@ describe('the DNS server', () => {
         { addresses: ['10.244.1.9'], conditions: { ready: false } },
       ]),
     );
+    for (const [name, type, labels] of [
+      ['internal', 'Egress', { [PROJECT_LABEL]: 'shop' }],
+      ['isolated', 'Ingress', { [PROJECT_LABEL]: 'shop' }],
+      ['by-hand', 'Egress', {}],
+    ] as const) {
+      client.seed(NETWORKPOLICIES, {
+        metadata: { name, namespace: 'shop', labels },
+        spec: { podSelector: { matchLabels: { [SERVICE_LABEL]: name } }, policyTypes: [type] },
+      });
+    }
     server = new DnsServer(
       { ...deps, client },
       {
         addresses: [{ ip: '127.0.0.1', port: 0 }],
         upstream: () => [...deadPorts, upstream.address().port].map((one) => ({ ip: '127.0.0.1', port: one })),
         upstreamTimeoutMs: 100,
+        podAt: () => asking,
       },
     );
     await server.start();
@@ -165,6 +181,19 @@ describe('the DNS server', () => {
     );
     upstreamSeen = [];
   }
+
+  it('passes on no name for a service on internal Compose networks, and those of all others', async () => {
+    const askAs = (service: string, name: string) => {
+      asking = { metadata: { name: 'pod', namespace: 'shop', labels: { [SERVICE_LABEL]: service } } };
+      return ask(name, 'A');
+    };
+    assert.equal((await askAs('internal', 'secret.example.org')).rcode, 'NXDOMAIN');
+    assert.deepEqual(data((await askAs('internal', 'outside.shop.svc.cluster.local')).answers), ['example.org']);
+    assert.deepEqual(data((await askAs('internal', 'web.shop.svc.cluster.local')).answers), ['10.96.0.5']);
+    assert.deepEqual(upstreamSeen, []);
+    for (const service of ['isolated', 'by-hand'])
+      assert.deepEqual(data((await askAs(service, 'example.org')).answers), ['203.0.113.9']);
+  });
 
   it('asks only the servers of the longest stub domain, or else the chosen upstreams', async () => {
     const refusing = clientSocket().bind(0, '127.0.0.1');
