@@ -41,6 +41,7 @@ const GROUPS: Readonly<Record<string, readonly Key[]>> = {
   ],
   'Network of pods and Services': [
     'podNetwork',
+    'routedFrom',
     'mtu',
     'clusterCidr',
     'serviceCidr',

@@ -210,10 +210,15 @@ export const agentConfigSchema = z.strictObject({
       'Whether ufw or firewalld decides who reaches load balancers, NodePorts and host ports: enforce applies its rules to them, and ignore leaves them open despite it, as does warn',
     ),
   podNetwork: z
-    .enum(['auto', 'wireguard', 'direct', 'vxlan'])
-    .default('auto')
+    .enum(['wireguard', 'auto', 'direct', 'vxlan'])
+    .default('wireguard')
     .describe(
-      'How pod traffic travels between machines: auto routes it directly on a shared private link and encrypts it elsewhere, wireguard always encrypts it, direct and vxlan never do',
+      'How pod traffic travels between machines: wireguard always encrypts it, auto leaves it unencrypted on a shared private link, and direct and vxlan never encrypt it',
+    ),
+  routedFrom: addressRanges
+    .optional()
+    .describe(
+      'Addresses or CIDR ranges outside the cluster that may route to pods and cluster IPs through this machine',
     ),
   mtu: integer
     .refine((bytes) => bytes === 0 || (bytes >= 576 && bytes <= 65_000), 'must be 0, or from 576 to 65000')

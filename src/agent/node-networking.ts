@@ -41,8 +41,8 @@ export function createNodeNetworking(
   { nodes, servedPorts, ingressClaims, onReady, ...deps }: NodeNetworkingDeps,
   settings: NodeSettings,
 ): NodeNetworking {
-  const { config, nodeName, address } = settings;
-  const common = { nodeName, clusterCidr: settings.clusterCidr, serviceCidr: settings.serviceCidr };
+  const { config, nodeName, address, clusterCidr, serviceCidr } = settings;
+  const common = { nodeName, clusterCidr, serviceCidr, wireguardPort: config.wireguardPort };
   const resolver = new MachineResolver(deps.clock);
   const served = [dnsIp(settings.serviceCidr), kubernetesIp(settings.serviceCidr)];
   const heartbeat = new AgentHeartbeat({ ...deps, command: launchedCommand }, served);
@@ -79,8 +79,8 @@ export function createNodeNetworking(
         {
           ...common,
           mode: config.podNetwork,
+          routedFrom: config.routedFrom,
           mtu: config.mtu,
-          wireguardPort: config.wireguardPort,
           stateDir: join(config.dataDir, 'network'),
           hostPorts: [config.apiPort, config.kubeletPort],
           // Other nodes may have the default even where this one has another port, or none.
@@ -111,7 +111,6 @@ export function createNodeNetworking(
       loopbackPorts: [config.registryPort, config.criImagePort],
       stateDir: join(config.dataDir, 'proxy'),
       peerPort: config.p2pPort,
-      wireguardPort: config.wireguardPort,
       healthPort: config.proxyHealthPort,
       ...(settings.listenHost === '0.0.0.0' ? {} : { healthHost: settings.listenHost }),
     },

@@ -57,6 +57,8 @@ export interface Finding {
   readonly remedy?: string;
   /** Debian's names of packages that fix it. */
   readonly packages?: readonly string[];
+  /** The packages protect pods, so every installation brings them. */
+  readonly protects?: true;
 }
 
 /** Program to the Debian package that has it. */
@@ -66,10 +68,13 @@ export const PROGRAMS: Readonly<Record<string, string>> = {
   sysctl: 'procps',
   nsenter: 'util-linux',
 };
-const NO_WIREGUARD = 'pod traffic to other networks is not encrypted and cannot pass a NAT';
+const NO_WIREGUARD = 'pod traffic cannot be encrypted, and none passes between this machine and others';
 /** Optional programs: without them an agent works, but with fewer features. */
 const USEFUL: Readonly<Record<string, { readonly packages: readonly string[]; readonly without: string }>> = {
-  nft: { packages: ['nftables'], without: 'NetworkPolicies are not enforced, and internal Compose networks are open' },
+  nft: {
+    packages: ['nftables'],
+    without: 'pods that a NetworkPolicy selects, as most Compose services, do not start here',
+  },
   haproxy: { packages: ['haproxy'], without: 'Ingresses, Gateways and the URLs of Compose projects do not answer' },
   docker: { packages: ['docker-cli', 'docker-buildx'], without: '`skein up` cannot build images or import projects' },
   apparmor_parser: { packages: ['apparmor'], without: 'containers cannot start with an AppArmor profile' },
@@ -81,8 +86,9 @@ const USEFUL: Readonly<Record<string, { readonly packages: readonly string[]; re
   wg: { packages: ['wireguard-tools'], without: NO_WIREGUARD },
   'wireguard-go': { packages: ['wireguard-go'], without: `the kernel has no WireGuard either, so ${NO_WIREGUARD}` },
 };
+const PROTECTING = ['nft', 'wg', 'wireguard-go'];
 
-const PORTS = 'TCP 6443, 7443 and 10250 and UDP 7444 and 8472';
+const PORTS = 'TCP 6443, 7443 and 10250 and UDP 7444';
 const WITNESS_PORTS = 'TCP 7443';
 const GIB = 2 ** 30;
 
@@ -163,7 +169,10 @@ function judgeForPods(facts: MachineFacts, engine: EngineFacts): Finding[] {
     facts.hasMemoryCgroup ? { level: 'ok', text: 'the memory cgroup is enabled' } : NO_MEMORY_CGROUP,
     ...Object.entries(USEFUL)
       .filter(([name]) => missing.includes(name))
-      .map(([name, useful]) => lacks('warning', `${name} is missing: ${useful.without}`, useful.packages)),
+      .map(([name, useful]) => ({
+        ...lacks('warning', `${name} is missing: ${useful.without}`, useful.packages),
+        ...(PROTECTING.includes(name) && { protects: true as const }),
+      })),
     ...(facts.outdated ?? []).map((text): Finding => ({ level: 'warning', text, remedy: NEWER_VERSION })),
     ...judgeWireguard(facts),
   ];
@@ -173,7 +182,7 @@ const NEWER_VERSION = "install a newer one, from your distribution's backports o
 
 function judgeWireguard({ wireguardProblem: problem }: MachineFacts): Finding[] {
   if (problem === undefined) return [];
-  const text = `WireGuard cannot be set up, so pods will not reach those in other networks: ${problem}`;
+  const text = `WireGuard cannot be set up, so pods will not reach those of other machines: ${problem}`;
   const remedy =
     'look for denials of AppArmor or SELinux in `journalctl -k`; with wireguard-go, wg must be allowed /run/wireguard/';
   return [{ level: 'warning', text, remedy }];

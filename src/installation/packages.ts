@@ -52,6 +52,23 @@ export function installCommand(distribution: Distribution, packages: readonly st
 const APT = ['DEBIAN_FRONTEND=noninteractive', 'apt-get', '-q', '-y', '-o', 'DPkg::Lock::Timeout=600'];
 const APT_OPTIONS = { timeoutMs: 900_000 };
 
+/** Installs the packages of these findings, with the package manager that their remedies name. */
+export async function installFindings(
+  command: Command,
+  findings: readonly { readonly remedy?: string; readonly packages?: readonly string[] }[],
+): Promise<void> {
+  const lines = findings.map(({ remedy = '' }) => remedy.split(' '));
+  if (lines.some(([program]) => program === 'apt-get'))
+    return installWithApt(
+      command,
+      findings.flatMap(({ packages = [] }) => packages),
+    );
+  for (const [program = '', ...args] of lines) {
+    if (!['dnf', 'yum', 'zypper'].includes(program)) throw new Error('there is no known package manager');
+    await runOrThrow(command, program, args, APT_OPTIONS);
+  }
+}
+
 /** Installs as many of the packages as apt can get, and throws if any is left. */
 export async function installWithApt(command: Command, packages: readonly string[]): Promise<void> {
   const install = [...APT, 'install', '--no-install-recommends'];

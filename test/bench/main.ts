@@ -24,7 +24,7 @@ import { restart } from './restart.js';
 import { rollout } from './rollout.js';
 import { scale } from './scale.js';
 import { scheduler } from './scheduler.js';
-import { badLinkBench, homeFailoverBench, sitesBench } from './sites.js';
+import { badLinkBench, encryptionBench, homeFailoverBench, sitesBench } from './sites.js';
 import { sleep } from './sleep.js';
 import { store } from './store.js';
 import { volumes } from './volumes.js';
@@ -60,6 +60,7 @@ const BENCHES: readonly Bench[] = [
   points,
   witness,
   sitesBench,
+  encryptionBench,
   badLinkBench,
   homeFailoverBench,
   workers,

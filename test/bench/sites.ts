@@ -194,6 +194,27 @@ async function runSites(context: Context): Promise<Figure[]> {
   return [...figures, await throughput(context, await openSites(context, 2), 'direct')];
 }
 
+async function runEncryption(context: Context): Promise<Figure[]> {
+  const figures: Figure[] = [];
+  for (const path of ['direct', 'wireguard'] as const) {
+    const sites = await openHosts(context, 2);
+    for (const { env } of sites.cluster.agents) env['SKEIN_POD_NETWORK'] = path;
+    await sites.cluster.startAgents();
+    await sites.deploy();
+    figures.push(await throughput(context, sites, path));
+    await sites.cluster.close();
+  }
+  return figures;
+}
+
+export const encryptionBench: Bench = {
+  name: 'encryption',
+  about: 'throughput between the pods of two machines on one LAN, with plain routes and with WireGuard',
+  hosts: true,
+  limitSeconds: 600,
+  run: runEncryption,
+};
+
 export const sitesBench: Bench = {
   name: 'sites',
   about: 'a server and two homes: join, throughput beside WireGuard set up by hand, gaps when a path or a relay dies',

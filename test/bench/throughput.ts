@@ -79,7 +79,7 @@ export async function throughput(context: Context, sites: Sites, path: Path): Pr
   const { lab } = sites.cluster;
   const atLeast = path === 'wireguard' ? 0.9 : 0.95;
   const figure = {
-    what: `pod to pod, ${path === 'wireguard' ? 'between sites' : 'on a LAN'}, runs of 1 s`,
+    what: `pod to pod, ${sites.cluster.lab.hasSites ? 'between sites' : path === 'wireguard' ? 'on a LAN, encrypted' : 'on a LAN'}, runs of 1 s`,
     unit: 'Mbit/s',
     better: 'higher',
     goal: { text: `≥ ${atLeast} ×`, atLeast, of: 'ratio' },

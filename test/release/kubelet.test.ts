@@ -25,7 +25,7 @@ describe('an upstream kubelet', function () {
   after(async () => {
     if (host?.kill('SIGKILL')) await once(host, 'exit');
   });
-  const cluster = useCluster(3, { agents: false, sites: 'nat:1,2,3' });
+  const cluster = useCluster(3, { agents: false, sites: 'nat:1,2,3', env: { SKEIN_POD_NETWORK: 'auto' } });
   let [upstream, peer] = ['', ''];
   // The first peer is killed later on.
   const kubectl = (...args: string[]) => cluster.kubectlMust(2, args);

@@ -209,10 +209,10 @@ describe('machines anywhere', function () {
     const { cluster } = sites;
     const { lab } = cluster;
 
-    it('those two share a direct route and a zone', async () => {
+    it('those two share a tunnel and a zone', async () => {
       await sites.deploy();
       await sites.allReach();
-      await sites.pathIs(3, 4, 'direct');
+      await sites.pathIs(3, 4, 'wireguard');
       await eventually('there are three zones', WAIT_MS, async () => {
         const nodes = await (await cluster.api(1)).list('/api/v1/nodes');
         const zones = nodes.map(({ metadata }) => metadata.labels['topology.kubernetes.io/zone'] as string);

@@ -112,6 +112,7 @@ function conditions(node: Stored<Node>): Problem[] {
     'FirewallUnenforced',
     'RoutesCollide',
     'FlashWear',
+    'EncryptionUnavailable',
   ].map(conditionTypeOf))
     if (byType.get(type)?.lastHeartbeatTime !== renewed) byType.delete(type);
   // A pressure and the shortages behind it are one problem.

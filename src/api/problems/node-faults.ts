@@ -2,6 +2,7 @@
  * The functions that an agent can give up while its node stays ready. A component reports one through
  * {@link FaultReporter}, and the Node's condition `skein.dev/NAME` is true for as long as it lasts.
  */
+import type { Node } from '../types/core-v1.js';
 import type { ConditionRule } from './problem.js';
 import { SHORTAGES } from './shortages.js';
 
@@ -21,7 +22,7 @@ export const NODE_FAULTS = {
   NetworkPolicyUnenforced: [
     'critical',
     'does not enforce NetworkPolicies',
-    'Install nftables there. Until then its pods are unprotected, also on `internal` Compose networks.',
+    'Install nftables there. Until then no pod that a policy selects starts there, and those that run are unprotected.',
   ],
   NetworkPolicyOutdated: ['critical', 'cannot update its NetworkPolicy rules', CHECK],
   IngressUnavailable: [
@@ -36,6 +37,11 @@ export const NODE_FAULTS = {
   ],
   ServiceProxyFailing: ['critical', 'cannot update its rules for Services', CHECK],
   PodNetworkFailing: ['critical', 'cannot update its pod network', CHECK],
+  EncryptionUnavailable: [
+    'critical',
+    'cannot encrypt, so no pod traffic passes between it and other machines',
+    'Install wireguard-tools there, and wireguard-go if `skein check` there asks for it.',
+  ],
   AddressesNotAnnounced: [
     'critical',
     'cannot announce the addresses of load balancers',
@@ -102,6 +108,9 @@ export const NODE_FAULTS = {
 export type NodeFault = keyof typeof NODE_FAULTS;
 
 export const conditionTypeOf = (fault: string): string => `skein.dev/${fault}`;
+
+export const hasFault = (node: Node | undefined, fault: NodeFault): boolean =>
+  node?.status?.conditions?.some(({ type, status }) => status === 'True' && type === conditionTypeOf(fault)) === true;
 
 export interface FaultReporter {
   /** Says why the function does not work, or with `undefined` that it does. Repeating a report costs nothing. */

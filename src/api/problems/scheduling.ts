@@ -42,6 +42,7 @@ const REASONS: readonly (readonly [
     'Lower its resource requests, free capacity on a node, or add a machine.',
   ],
   ['Too many pods', 'the limit of pods is reached', 'Add a machine.'],
+  ['node(s) lack nftables', 'they cannot enforce its NetworkPolicy', 'Install nftables there.'],
   ['node(s) were unschedulable', 'they are cordoned', 'Uncordon a node.'],
   ['node(s) had untolerated taint {node.kubernetes.io/unreachable:', 'they do not answer', 'Bring the node back.'],
   ['node(s) had untolerated taint {node.kubernetes.io/not-ready:', 'they are not ready', 'Bring the node back.'],

@@ -111,9 +111,13 @@ export function configure(command: Command, context: CliContext): void {
     const { config: given, dryRun, ...settings } = flags;
     const file = typeof given === 'string' ? given : context.env['SKEIN_CONFIG'];
     if (dryRun !== true) return runUntilStopped(settings, file, context);
-    const { dataDir } = readConfig(settings, file, context);
+    const config = readConfig(settings, file, context);
+    if (file !== CONFIG) return;
     // This check is all that an earlier release runs of a new build before it stops for the upgrade.
-    if (file === CONFIG) await takeOverGuard(dataDir);
+    const { encryptionProblem } = await import('../../installation/encryption.js');
+    const problem = runsPods(config) ? await encryptionProblem(systemCommand, config, false) : undefined;
+    if (problem !== undefined) throw new CliError(problem);
+    await takeOverGuard(config.dataDir);
   });
 }
 

@@ -5,6 +5,7 @@ import { Option, type Command } from 'commander';
 import { parseDocument } from 'yaml';
 import type { AgentConfig } from '../../agent/config.js';
 import { loadConfig } from '../../agent/config-loader.js';
+import { runsPods } from '../../agent/config-values.js';
 import { checkToken } from '../../installation/preflight.js';
 import { systemCommand } from '../../platform/host/command.js';
 import type { Finding } from '../../installation/checks.js';
@@ -20,7 +21,8 @@ import { progress, requireRoot } from '../service.js';
 import { readSettings } from '../settings-file.js';
 import { addSettings, kebab } from './agent.js';
 import { examine, report } from './check.js';
-import { installWithApt, onEnterpriseLinux } from '../../installation/packages.js';
+import { encryptionProblem } from '../../installation/encryption.js';
+import { installFindings, installWithApt, onEnterpriseLinux } from '../../installation/packages.js';
 import { isWorker } from '../../features/workers/role.js';
 import { checkPodRange } from '../../agent/pod-range-check.js';
 
@@ -41,7 +43,7 @@ interface Flags extends Record<string, unknown> {
 
 export function configure(command: Command, context: CliContext): void {
   command.description(
-    'Install the agent as a systemd service, with its settings in /etc/skein/config.yaml. Accepts every agent setting. ' +
+    'Install the agent as a systemd service, with its settings in /etc/skein/config.yaml, and WireGuard and nftables if they are missing. Accepts every agent setting. ' +
       'Run it again to change settings or the build; data and pods are kept.',
   );
   command
@@ -59,7 +61,7 @@ export function configure(command: Command, context: CliContext): void {
       '--release <file...>',
       'With --ssh: archives or a version to install (default: from SKEIN_URL, or this program)',
     )
-    .option('--no-packages', 'With --ssh: install no packages, as on a machine without internet access')
+    .option('--no-packages', 'Install no packages, as on a machine without internet access')
     .option('--add-tls-name <name>', "Add a DNS name or an address to those of this machine's certificate")
     .addOption(new Option('--remote').hideHelp())
     .option('--with-docker', 'Also install missing packages, including Docker Engine (Debian, Ubuntu)')
@@ -69,9 +71,11 @@ export function configure(command: Command, context: CliContext): void {
   addSettings(command).action(({ ssh, clusterName, release, packages = true, ...flags }: Flags) => {
     if (ssh !== undefined)
       return installThere({ destination: ssh, clusterName, releases: release ?? [], packages }, flags, context);
-    if (clusterName !== undefined || release || !packages)
-      throw new UsageError('--cluster-name, --release and --no-packages need --ssh');
-    return installHere(flags, context);
+    if (clusterName !== undefined || release) throw new UsageError('--cluster-name and --release need --ssh');
+    if (!packages && (flags.withDocker || flags.packagesOnly))
+      throw new UsageError('--no-packages contradicts --with-docker and --packages-only');
+    // `--ssh` gives `--with-docker` unless its user wants no packages.
+    return installHere({ ...flags, packages: packages && (!flags.remote || flags.withDocker === true) }, context);
   });
 }
 
@@ -91,7 +95,7 @@ async function installThere(
 async function installHere(flags: Flags, context: CliContext): Promise<void> {
   requireRoot('installing');
   const say = progress(context);
-  const { withDocker, packagesOnly, image = [], start, join, addTlsName, remote, ...settings } = flags;
+  const { withDocker, packagesOnly, packages, image = [], start, join, addTlsName, remote, ...settings } = flags;
   // Before changing anything, check that there is something to install and that it is valid.
   await buildOf(OWN_ROOT).catch((cause: Error) => {
     throw new CliError(cause.message, 1, { cause });
@@ -100,11 +104,17 @@ async function installHere(flags: Flags, context: CliContext): Promise<void> {
   const place = placeIn(text);
   if (place.witness && image.length > 0) throw new CliError('a witness runs no pods: it takes no --image', 2);
   if (withDocker || packagesOnly) await installPackages(place, context);
+  if (packages) await installProtection(place, context);
   if (packagesOnly) {
     const warnings = (await examine(place, context)).filter(({ level }) => level === 'warning');
     return void context.stderr.write(report(warnings));
   }
   await requireFitMachine(place, context);
+  const problem =
+    place.witness || !runsPods(place)
+      ? undefined
+      : await encryptionProblem(systemCommand, place, joinToken !== undefined);
+  if (problem !== undefined) throw new CliError(problem);
   if (image.length > 0) say('loading images');
   await loadImages(context.clock, place, image);
   const known = await readOriginalState();
@@ -162,6 +172,16 @@ async function installPackages(place: AgentConfig, context: CliContext): Promise
   await installMissing(await examine(place, context), 'warning', say).catch((error: Error) =>
     say(`continuing without some of them: ${error.message}`),
   );
+}
+
+/** WireGuard and nftables, unless the machine is refused anyway. */
+async function installProtection(place: AgentConfig, context: CliContext): Promise<void> {
+  const say = progress(context);
+  const findings = await examine(place, context);
+  const missing = findings.filter(({ protects }) => protects);
+  if (missing.length === 0 || findings.some(({ level }) => level === 'error')) return;
+  say(`installing ${missing.flatMap(({ packages = [] }) => packages).join(', ')}`);
+  await installFindings(systemCommand, missing).catch((error: Error) => say(`that failed: ${error.message}`));
 }
 
 /** Prints what is missing, and how to install it. */

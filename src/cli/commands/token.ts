@@ -6,6 +6,7 @@ import { parseDuration, shortDuration } from '../duration.js';
 import { CliError, UsageError } from '../failure.js';
 import { isNotFound } from '../../api/errors.js';
 import { columns } from '../printers/columns.js';
+import type { HttpClient } from '../../client/http-client.js';
 import { createKubeletToken, listKubeletTokens } from '../kubelet-token.js';
 import { systemRandom } from '../../base/random.js';
 
@@ -74,6 +75,20 @@ export function configure(command: Command, context: CliContext): void {
     .action((id: string, flags: ConnectionFlags) => revoke(id, flags, context));
 }
 
+/** An upstream kubelet has no tunnel, so its pods would reach none on a peer that encrypts all traffic. */
+async function requirePlainRoutes({ connection }: HttpClient): Promise<void> {
+  const { peers } = await connection.json<{ peers: { name: string; podNetwork?: string; witness?: boolean }[] }>({
+    path: '/skein/v1/status',
+  });
+  const strict = peers.filter(({ podNetwork, witness }) => podNetwork === 'wireguard' && witness !== true);
+  if (strict.length === 0) return;
+  const names = strict.map(({ name }) => name).join(', ');
+  throw new CliError(
+    `an upstream kubelet cannot encrypt pod traffic. To allow plain routes on a private network, set \`podNetwork: auto\` on ${names}`,
+    1,
+  );
+}
+
 async function create(flags: CreateFlags, context: CliContext): Promise<void> {
   const ttlMs = parseDuration(flags.ttl);
   if (ttlMs === undefined || ttlMs < 1_000) {
@@ -83,6 +98,7 @@ async function create(flags: CreateFlags, context: CliContext): Promise<void> {
   if (flags.kubelet) {
     const { minor } = await client.connection.json<{ minor: string }>({ path: '/version' });
     if (Number(minor) < 36) throw new CliError('upstream kubelets can join once every peer is upgraded', 1);
+    await requirePlainRoutes(client);
     context.stdout.write(await createKubeletToken({ client, clock: context.clock, random: systemRandom }, ttlMs));
     return;
   }

@@ -3,7 +3,8 @@
  *
  * A node's InternalIP is its machine's own address. At another site it may be private, and may belong to a different
  * machine here: two homes can both have a 192.168.1.10. Such a node is reached at its address in the pod network,
- * through the tunnel. Either way TLS verifies which node answered.
+ * through the tunnel. Either way TLS verifies which node answered. Host-network pods may speak without TLS, so they are
+ * reached through the tunnel wherever there is one.
  */
 import { Agent, type AgentOptions } from 'node:https';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
@@ -19,6 +20,8 @@ export interface NodeAddressesDeps {
    * one.
    */
   readonly remoteHostOf: (name: string) => string | undefined;
+  /** This node, and whether all its pod traffic is encrypted, so that no path need be known to avoid an InternalIP. */
+  readonly self?: { readonly name: string; readonly encrypts: boolean };
 }
 
 const NODE_USER = 'system:node:';
@@ -56,7 +59,7 @@ interface Mapping {
   readonly podNetwork: string | undefined;
   /** Whether the agent's own servers are reached through the tunnel. */
   readonly tunneled: boolean;
-  /** The node is not reachable from here at its InternalIP. */
+  /** Its InternalIP does not lead to the node from here, or leads past the tunnel. */
   readonly hidden: boolean;
 }
 
@@ -83,7 +86,10 @@ export class NodeAddresses {
    */
   endpointHost(node: string, address: string): string {
     const mapping = this.mappings.get(node);
-    return (mapping?.hidden && mapping.internal === address ? mapping.podNetwork : undefined) ?? address;
+    const { self } = this.deps;
+    if (!mapping?.hidden && !(self?.encrypts && node !== self.name)) return address;
+    const { internal, podNetwork } = mapping ?? this.addressesOf(node);
+    return (internal === address ? podNetwork : undefined) ?? address;
   }
 
   /** The pod with the address at which it is reached from here. */
@@ -113,16 +119,20 @@ export class NodeAddresses {
     for (const listener of this.listeners) listener();
   }
 
+  private addressesOf(name: string): Pick<Mapping, 'internal' | 'podNetwork'> {
+    const node = this.deps.nodeOf(name);
+    return { internal: node && internalIp(node), podNetwork: node && podNetworkAddress(node) };
+  }
+
   private mappingOf(path: PathStatus): Mapping {
-    const node = this.deps.nodeOf(path.node);
-    const internal = node && internalIp(node);
+    const { internal, podNetwork } = this.addressesOf(path.node);
     const isUnrouted = !path.sameLink && (path.path === 'none' || path.reachable === false);
     return {
       internal,
-      podNetwork: node && podNetworkAddress(node),
+      podNetwork,
       // With a broken tunnel the machine's address is the better chance for logs and exec.
       tunneled: isTunneled(path) && path.reachable !== false,
-      hidden: (isTunneled(path) || isUnrouted) && this.remoteHosts.get(path.node) !== internal,
+      hidden: usesTunnel(path) || (isUnrouted && this.remoteHosts.get(path.node) !== internal),
     };
   }
 }

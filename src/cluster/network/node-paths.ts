@@ -13,6 +13,7 @@ import { pathMetrics } from './path-metrics.js';
 import { PathMonitor, type PathMonitorDeps } from './path-monitor.js';
 import { PortForwarder } from './port-forwarder.js';
 import type { MachineAddress } from '../../platform/host/machine-address.js';
+import type { RouteMode } from '../../node/network/model.js';
 import { podNetworkAddress, type PathStatus, type PathView } from '../../node/network/paths/status.js';
 import type { NodeDeps } from '../../node/kubelet/node-kubelet.js';
 
@@ -21,6 +22,8 @@ export interface NodePathsParts extends Pick<PathMonitorDeps, 'membership' | 'pu
     readonly apiPort: number;
     readonly kubeletPort: number;
     readonly listenAddress?: string | undefined;
+    readonly podNetwork: RouteMode;
+    readonly runtime: string;
   };
   readonly nodeName: string;
   /** Where the kubelet listens. */
@@ -43,6 +46,10 @@ const ALL_ADDRESSES = '0.0.0.0';
  */
 const REFRESH_MS = 5_000;
 const NO_PATHS: Pick<PathView, 'paths'> = { paths: () => [] };
+
+/** Pods of the runtimes `process` and `fake` have no network of their own, so there is no tunnel to reach them by. */
+export const alwaysEncrypts = ({ podNetwork, runtime }: NodePathsParts['config']): boolean =>
+  podNetwork === 'wireguard' && runtime !== 'process' && runtime !== 'fake';
 
 export function createNodePaths(parts: NodePathsParts): NodePaths {
   const { config, nodeName, listenHost, addresses, membership, publish } = parts;

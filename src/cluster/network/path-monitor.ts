@@ -72,9 +72,10 @@ export class PathMonitor implements Service {
     const nowMs = clock.monotonicMs();
     const live = membership.members().filter(({ liveness }) => liveness !== 'dead');
     const unreachable = this.brokenPaths(new Set(live.map(({ name }) => name)), nowMs);
-    const others = this.verdict(live, unreachable);
+    const elders = this.unreachableElders(live);
+    const others = this.verdict(live, unreachable) ?? elders;
     this.accusedSinceMs = others && (this.accusedSinceMs ?? nowMs);
-    const unavailable = nowMs - (this.accusedSinceMs ?? nowMs) >= SETTLE_MS;
+    const unavailable = elders !== undefined || nowMs - (this.accusedSinceMs ?? nowMs) >= SETTLE_MS;
     const address = view.paths().some(isTunneled) ? podNetworkAddress(node) : undefined;
     this.publish({
       ...(address === undefined ? {} : { address }),
@@ -105,6 +106,21 @@ export class PathMonitor implements Service {
     return [...this.brokenSinceMs]
       .flatMap(([node, sinceMs]) => (nowMs - sinceMs >= BROKEN_MS ? [node] : []))
       .filter((node) => (characters += node.length + 3) <= MAX_UNREACHABLE_CHARACTERS);
+  }
+
+  /**
+   * The older nodes that this one cannot reach for lack of WireGuard. That needs no probe, so it takes no pods from the
+   * start. The oldest node is left to {@link verdict}: it may have run the cluster's pods alone until now.
+   */
+  private unreachableElders(live: readonly Member[]): readonly string[] | undefined {
+    const { view, nodes } = this.deps;
+    if (view.lacksEncryption !== true) return undefined;
+    const rankOf = (name: string) => `${nodes.get('', name)?.metadata.creationTimestamp ?? ''} ${name}`;
+    const elders = view
+      .paths()
+      .filter(({ node, path }) => path === 'none' && live.some(({ name }) => name === node))
+      .flatMap(({ node }) => (rankOf(node) < rankOf(this.nodeName) ? [node] : []));
+    return elders.length > 0 ? elders : undefined;
   }
 
   /** The nodes that this one does not reach, if it is the one to be taken out. */

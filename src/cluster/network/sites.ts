@@ -13,7 +13,7 @@ import { PathTester } from './path-tester.js';
 import type { MachineAddress } from '../../platform/host/machine-address.js';
 import type { ObjectReader } from '../../store/object-store.js';
 import type { ComponentBase } from '../../client/component.js';
-import { createNodePaths, type NodePaths, type NodePathsParts } from './node-paths.js';
+import { alwaysEncrypts, createNodePaths, type NodePaths, type NodePathsParts } from './node-paths.js';
 
 export interface Sites extends Pick<NodePaths, 'forNode'> {
   readonly addresses: NodeAddresses;
@@ -48,7 +48,11 @@ export function createSites(
     const peer = transport.peers().find((one) => one.name === name);
     return peer ? (transport.pathOf(peer.id)?.remoteHost ?? 'relayed') : parts.workers.named(name)?.observedHosts[0];
   };
-  const addresses = new NodeAddresses({ nodeOf, remoteHostOf });
+  const addresses = new NodeAddresses({
+    nodeOf,
+    remoteHostOf,
+    self: { name: nodeName, encrypts: alwaysEncrypts(config) },
+  });
   const servers = new NodeServers({ clock: base.clock, addresses, membership, nodeOf, certificates });
   const tester = new PathTester({ ...base, nodeName, servers, objects });
   const current = createNodePaths({

@@ -5,6 +5,7 @@
  */
 import { sameJson } from '../../base/same-json.js';
 import type { Stored } from '../../api/object.js';
+import { hasFault } from '../../api/problems/node-faults.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
 import type { NamespaceLabels } from './affinity-term.js';
 import { CarriedTerms, type CarriedTermsHooks } from './carried-terms.js';
@@ -81,6 +82,7 @@ export class ClusterState {
       topologyChanged ||
       !sameJson(before.spec, node.spec) ||
       !sameJson(before.status?.allocatable, node.status?.allocatable) ||
+      hasFault(before, 'NetworkPolicyUnenforced') !== hasFault(node, 'NetworkPolicyUnenforced') ||
       !sameJson(featuresOf(before), featuresOf(node));
     info.setNode(node);
     this.countImages(info, 1);

@@ -115,6 +115,8 @@ export function nodeArguments(
     SKEIN_DATA_DIR: DATA_DIR,
     SKEIN_DOCKER_HOST: 'unix:///run/docker.sock',
     SKEIN_TLS_NAMES: ['localhost', '127.0.0.1', cluster.apiAddress].join(','),
+    // The nodes' network never leaves this machine.
+    SKEIN_POD_NETWORK: 'auto',
     SKEIN_CLUSTER_CIDR: cluster.podSubnet,
     SKEIN_SERVICE_CIDR: cluster.serviceSubnet,
     WAITS: apiPort === undefined ? '1' : undefined,

@@ -12,7 +12,8 @@ export interface FirewallSettings {
   readonly clusterCidr: string;
   /** Ports at which other machines ask this one. */
   readonly tcpPorts: readonly number[];
-  readonly vxlanPort: number;
+  /** Undefined where no plain path is allowed. */
+  readonly vxlanPort: number | undefined;
   readonly wireguardPort?: number | undefined;
   /** The directory in which firewalld keeps its administrator's configuration. */
   readonly firewalldDir?: string;
@@ -33,8 +34,7 @@ export interface FirewallContext {
 /** `6443/tcp` */
 const neededPorts = ({ tcpPorts, vxlanPort, wireguardPort }: FirewallSettings): string[] => [
   ...tcpPorts.map((port) => `${port}/tcp`),
-  ...(wireguardPort === undefined ? [] : [`${wireguardPort}/udp`]),
-  `${vxlanPort}/udp`,
+  ...[wireguardPort, vxlanPort].flatMap((port) => (port === undefined ? [] : [`${port}/udp`])),
 ];
 
 /** Whether a rule of iptables lets anybody but this machine itself in at that port. */

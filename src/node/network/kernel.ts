@@ -2,7 +2,7 @@
 import { CommandError, runOrThrow, type Command } from '../../platform/host/command.js';
 import type { Iproute } from '../../platform/host/network-languages.js';
 import { complaintOf } from '../../platform/host/rejected-input.js';
-import { planIptables, planIptablesRemoval } from './packet-filter.js';
+import { planIptables, planIptablesRemoval, planSenders, type Senders } from './packet-filter.js';
 import {
   isTunnelDevice,
   POD_RULE_REMOVAL,
@@ -178,6 +178,13 @@ export class Kernel {
   async clampMss(program: Program, clusterCidr: string, podCidr: string, clampsPods: boolean): Promise<void> {
     const saved = await runOrThrow(this.command, `${program}-save`, ['-t', 'mangle'], { timeoutMs: SAVE_TIMEOUT_MS });
     const input = planIptables({ ...this.settings, clusterCidr, clampsPods }, podCidr, saved, ['mangle']);
+    if (input) await runOrThrow(this.command, `${program}-restore`, ['--noflush', '-w', '5'], { input });
+  }
+
+  /** Drops what anybody else addresses to pods and cluster IPs. */
+  async admitOnly(program: Program, senders: Senders): Promise<void> {
+    const saved = await runOrThrow(this.command, `${program}-save`, ['-t', 'mangle'], { timeoutMs: SAVE_TIMEOUT_MS });
+    const input = planSenders(senders, saved);
     if (input) await runOrThrow(this.command, `${program}-restore`, ['--noflush', '-w', '5'], { input });
   }
 

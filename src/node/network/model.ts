@@ -58,6 +58,8 @@ export interface NetworkSettings {
   readonly clusterCidr: string;
   readonly serviceCidr?: string | undefined;
   readonly mode: RouteMode;
+  /** Addresses and networks outside the cluster that may route packets to pods and cluster IPs through this node. */
+  readonly routedFrom?: readonly string[] | undefined;
   readonly bridge: string;
   readonly vxlanDevice: string;
   readonly vni: number;

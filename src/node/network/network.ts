@@ -40,6 +40,8 @@ export interface NetworkOptions {
   readonly serviceCidr?: string;
   /** `auto` by default. */
   readonly mode?: RouteMode;
+  /** See `NetworkSettings`; none by default. */
+  readonly routedFrom?: readonly string[] | undefined;
   /** Address claims and the pod CIDR are kept here; survives restarts. */
   readonly stateDir: string;
   /** `skein0` by default. */
@@ -144,6 +146,7 @@ export class NodeNetwork implements Service, PathView {
       clusterCidr: options.clusterCidr ?? '10.244.0.0/16',
       serviceCidr: options.serviceCidr,
       mode: options.mode ?? 'auto',
+      routedFrom: options.routedFrom,
       bridge: options.bridge ?? 'skein0',
       vxlanDevice: options.vxlanDevice ?? 'skein.vxlan',
       vni: options.vni ?? 1,
@@ -220,6 +223,10 @@ export class NodeNetwork implements Service, PathView {
 
   paths(): readonly PathStatus[] {
     return this.pathManager?.paths() ?? [];
+  }
+
+  get lacksEncryption(): boolean {
+    return this.pathManager?.lacksEncryption ?? false;
   }
 
   onPathChange(listener: () => void): Cancel {

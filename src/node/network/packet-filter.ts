@@ -6,7 +6,14 @@
  * machine itself, DNS above all, is delivered (INPUT).
  */
 import { AGENT_DNS_PORT, DNS_PORT } from '../../api/skein/dns-settings.js';
-import { hostNetwork, parseAddress, requireNetwork, type IpAddress, type IpNetwork } from '../../base/ip-address.js';
+import {
+  hostNetwork,
+  parseAddress,
+  prefixLength,
+  requireNetwork,
+  type IpAddress,
+  type IpNetwork,
+} from '../../base/ip-address.js';
 import { ipt, iptablesComment, type Iptables } from '../../platform/host/network-languages.js';
 import { PROBE_PORTS, TUNNEL_PREFIX, type NetworkSettings } from './model.js';
 
@@ -154,6 +161,42 @@ function chains(settings: FilterSettings, pods: string): readonly OwnChain[] {
   ];
 }
 
+/** Who may send packets that are addressed to pods and cluster IPs, in one address family. */
+export interface Senders {
+  /** The ranges of pods and Services. */
+  readonly ranges: readonly IpNetwork[];
+  readonly gateway: IpAddress;
+  /** Devices that only this machine, its containers and other nodes send on. */
+  readonly devices: readonly string[];
+  /** Sources that are admitted on any device. */
+  readonly sources: readonly IpNetwork[];
+}
+
+/**
+ * A machine on the same link can send this one packets for any address. They are dropped before Services are
+ * translated, so published ports and the replies to masqueraded connections, which name this machine, are not affected.
+ */
+export function planSenders({ ranges, gateway, devices, sources }: Senders, saved: string): string {
+  const admit = (match: Iptables) => ipt`-A SKEIN-SENDERS ${match} -j RETURN`;
+  const senders = [
+    ...devices.map((device) => admit(ipt`-i ${ipt.identifier(device)}`)),
+    admit(ipt`-i ${ipt.identifier(TUNNEL_PREFIX)}+`),
+    ...[...new Set(sources)].toSorted().map((source) => admit(ipt`-s ${source}`)),
+    // A machine whose own network collides with a range must stay reachable.
+    admit(ipt`! -d ${hostNetwork(gateway)} -m addrtype --dst-type LOCAL`),
+    ipt`-A SKEIN-SENDERS -j DROP`,
+  ];
+  const inbound = ranges.map((range) => ipt`-A SKEIN-PREROUTING -d ${range} -j SKEIN-SENDERS`);
+  // A rule for every source is listed without its match, so it would never compare as equal.
+  const isOpen = sources.some((source) => prefixLength(source) === 0);
+  const own: OwnChain[] = [
+    { table: 'mangle', chain: 'SKEIN-SENDERS', rules: isOpen ? [ipt`-A SKEIN-SENDERS -j RETURN`] : senders },
+    { table: 'mangle', chain: 'SKEIN-PREROUTING', hook: 'PREROUTING', rules: inbound },
+  ];
+  const there = section(saved.split('\n'), 'mangle');
+  return transaction('mangle', changesOf(own, there));
+}
+
 export function planIptables(
   settings: FilterSettings,
   podCidr: string,
@@ -165,16 +208,28 @@ export function planIptables(
   for (const table of tables) {
     const there = section(lines, table);
     const own = chains(settings, podCidr).filter((one) => one.table === table);
-    const parts = own.map((one) => planChain(one, there)).filter((part) => part.rules.length > 0);
+    const parts = changesOf(own, there);
     const unused = settings.vxlan
       ? []
       : VXLAN_CHAINS.filter((chain) => there.some((line) => line.startsWith(`:${chain} `)));
     parts.push(...unused.map((chain) => ({ declared: `:${chain} - [0:0]`, rules: [`-X ${chain}`] })));
-    if (parts.length === 0) continue;
-    const all = [parts.map(({ declared }) => declared), parts.flatMap(({ rules }) => rules)].flat();
-    text += [`*${table}`, ...all, 'COMMIT', ''].join('\n');
+    text += transaction(table, parts);
   }
   return text;
+}
+
+interface ChainChange {
+  readonly declared: string;
+  readonly rules: readonly string[];
+}
+
+const changesOf = (own: readonly OwnChain[], there: readonly string[]): ChainChange[] =>
+  own.map((one) => planChain(one, there)).filter(({ rules }) => rules.length > 0);
+
+function transaction(table: OwnChain['table'], parts: readonly ChainChange[]): string {
+  if (parts.length === 0) return '';
+  const all = [parts.map(({ declared }) => declared), parts.flatMap(({ rules }) => rules)].flat();
+  return [`*${table}`, ...all, 'COMMIT', ''].join('\n');
 }
 
 function planChain({ chain, hook, rules }: OwnChain, there: readonly string[]) {

@@ -12,6 +12,7 @@ import { OtherBackend } from './other-backend.js';
 import type { PathManager } from './paths/manager.js';
 import type { Ipv6Plan } from './plan-ipv6.js';
 import { planNetwork, uplinkOf, type NetworkPlan } from './plan.js';
+import { ipv6SendersOf, sendersOf } from './senders.js';
 
 export interface ReconcilerDeps {
   readonly log: Logger;
@@ -57,7 +58,11 @@ export class Reconciler {
     this.kernel = new Kernel(deps.command, settings);
     this.otherBackend = new OtherBackend(deps.command, settings);
     this.hostRouting = new HostRouting(deps, settings);
-    this.firewall = new Firewall(deps.command, { ...settings, tcpPorts: ports.tcp });
+    this.firewall = new Firewall(deps.command, {
+      ...settings,
+      tcpPorts: ports.tcp,
+      vxlanPort: settings.mode === 'wireguard' ? undefined : settings.vxlanPort,
+    });
   }
 
   async run({ self, peers, paths, isUrgent }: Pass): Promise<Outcome> {
@@ -76,6 +81,9 @@ export class Reconciler {
       observed = await kernel.observe(withIpv6);
       plan = planFor(observed);
     }
+    // Until the nodes are known, the rules of an earlier run admit the neighbours.
+    if (!known && (peers || settings.mode === 'wireguard'))
+      await kernel.admitOnly('iptables', sendersOf(settings, self, peers ?? [], observed.links));
     const refused = await kernel.execute(plan);
     const uplink = uplinkOf(observed.links, self.own);
     const podMtu = mtusOf(settings, uplink, withIpv6).pod;
@@ -131,6 +139,7 @@ export class Reconciler {
           : 'the kernel of this machine has none';
     }
     try {
+      if (plan && ipv6 && verify) await this.kernel.admitOnly('ip6tables', ipv6SendersOf(this.settings, ipv6));
       if (plan) await this.kernel.executeIpv6(plan);
       if (plan && ipv6 && verify) await this.otherBackend.admit('ip6tables', ipv6.prefix, ipv6.podCIDR);
     } catch (error) {

@@ -5,7 +5,7 @@
  *
  * Guarantee: {@link PolicyEnforcer.ready} resolves once the pod's address is where its own policies and those of this
  * node's other pods want it; a container started afterwards sends and receives nothing that they refuse. Rules stay
- * when the agent stops, and are taken over by the next.
+ * when the agent stops, and are taken over by the next. Without nftables it rejects for a pod that a policy selects.
  */
 import type { FaultReporter } from '../../api/problems/node-faults.js';
 import type { Clock } from '../../base/clock.js';
@@ -16,6 +16,7 @@ import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import { sameJson } from '../../base/same-json.js';
 import { keyOf, type Stored } from '../../api/object.js';
+import { policySelecting } from '../../api/policy-selection.js';
 import { NAMESPACES, NETWORKPOLICIES, PODS } from '../../api/resource.js';
 import type { Namespace, Node, Pod } from '../../api/types/core-v1.js';
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
@@ -238,8 +239,8 @@ export class PolicyEnforcer implements Service {
     } catch (error) {
       if (!(error instanceof PacketFilterUnusableError)) throw error;
       this.tell(some ? `NetworkPolicies are not enforced on this node: ${error.message}` : undefined);
-      for (const { done } of waiting) done.resolve();
-      return some ? { requeueAfterMs: UNUSABLE_RETRY_MS } : {};
+      const isBehind = await this.refuseSelected(waiting, error.message);
+      return isBehind ? { requeueAfterMs: CATCH_UP_MS } : some ? { requeueAfterMs: UNUSABLE_RETRY_MS } : {};
     }
     let behind = false;
     for (const { pod, done } of waiting) {
@@ -247,6 +248,25 @@ export class PolicyEnforcer implements Service {
       else behind = true;
     }
     return behind ? { requeueAfterMs: CATCH_UP_MS } : some ? { requeueAfterMs: this.work.nextPassInMs(verifyMs) } : {};
+  }
+
+  /** Without a packet filter, only pods that no policy selects may start. True if some pod's labels are not known. */
+  private async refuseSelected(waiting: readonly Waiting[], cause: string): Promise<boolean> {
+    let isBehind = false;
+    for (const { pod, done } of waiting) {
+      const { items } = await this.deps.client.list(NETWORKPOLICIES, {
+        namespace: pod.namespace,
+        resourceVersion: '0',
+      });
+      const labels = this.directory.get(pod.uid)?.labels;
+      const policy = labels && policySelecting({ metadata: { labels } }, items);
+      if (policy) {
+        const message = `the NetworkPolicy ${policy.metadata.name} selects this pod, and cannot be enforced here: ${cause}`;
+        done.reject(new PolicyNotInPlaceError(message));
+      } else if (labels || items.length === 0) done.resolve();
+      else isBehind = true;
+    }
+    return isBehind;
   }
 
   private async applyWhatIsAccepted(): Promise<void> {

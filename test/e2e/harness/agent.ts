@@ -32,6 +32,8 @@ export class Agent {
     this.address = lab.address(host);
     this.toldAddress = !lab.hasSites;
     this.dataDir = lab.dataDir(host);
+    // These hosts share one machine, whose CPU wireguard-go would take from the tests. Labs with sites keep the default.
+    if (!lab.hasSites) this.env['SKEIN_POD_NETWORK'] = 'auto';
   }
 
   get running(): boolean {

@@ -38,7 +38,7 @@ const SOCKET_MAKER = `process.on('message', ({ id, address, port }) => {
   socket.bind(port, address, () => process.send({ id }, socket, () => socket.close()));
 });`;
 
-export interface Agent extends Pick<NetworkOptions, 'mode' | 'mtu' | 'openPorts'> {
+export interface Agent extends Pick<NetworkOptions, 'mode' | 'mtu' | 'openPorts' | 'routedFrom'> {
   /** A release without probes and tunnels. */
   readonly released?: boolean;
   readonly lacksWireguard?: boolean;
@@ -171,6 +171,29 @@ export class Sites {
     const url = `http://${family === 4 ? target : `[${target}]`}:8080/`;
     const result = await this.host(from).pod?.run('curl', '-gs', '--noproxy', '*', '-m', String(seconds), url);
     return result?.stdout === `${PAGE} ${family === 4 ? '::ffff:' : ''}${source}`;
+  }
+
+  /** One TCP connection from one pod to another, which sends back what it gets. */
+  async openConnection(from: string, to: string): Promise<{ echoes(text: string): Promise<void> }> {
+    const inPod = (name: string, script: string) => {
+      const args = [`--net=/proc/${this.host(name).pod?.pid}/ns/net`, process.execPath, '-e', script];
+      const child = spawn('nsenter', args, { stdio: ['pipe', 'pipe', 'inherit'] });
+      this.children.push(child);
+      return child;
+    };
+    await once(inPod(to, 'net.createServer((one) => one.pipe(one)).listen(7, () => console.log())').stdout, 'data');
+    const client = inPod(
+      from,
+      `process.stdin.pipe(net.connect(7, '${this.podAddresses(to)[0]}')).pipe(process.stdout)`,
+    );
+    let received = '';
+    client.stdout.on('data', (chunk: Buffer) => (received += chunk.toString()));
+    return {
+      echoes: async (text) => {
+        client.stdin.write(text);
+        await this.until(`"${text}" comes back`, () => received.endsWith(text));
+      },
+    };
   }
 
   /** Waits until both ends use that path and pods reach each other over it, in both families. */

@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { Sites } from './sites.js';
+import type { NetworkSettings } from '../../../src/node/network/model.js';
+import { planSenders } from '../../../src/node/network/packet-filter.js';
+import { sendersOf } from '../../../src/node/network/senders.js';
+import { SECRET, Sites } from './sites.js';
 
 function useSites(suite: Mocha.Suite, build: (sites: Sites) => Promise<void>): Sites {
   const sites = new Sites();
@@ -277,7 +280,7 @@ describe('two machines on one private link', function () {
   it('send nothing rather than clear text in the mode wireguard', async () => {
     await sites.sh('r', 'nft delete table bridge cloud');
     await sites.start('a', { mode: 'wireguard' });
-    assert.match(sites.status('a', 'b')?.reason ?? '', /^podNetwork is wireguard, but b lacks WireGuard/);
+    assert.match(sites.status('a', 'b')?.reason ?? '', /^pod traffic must be encrypted, but b lacks WireGuard/);
     for (const [from, to] of [
       ['a', 'b'],
       ['b', 'a'],
@@ -288,6 +291,63 @@ describe('two machines on one private link', function () {
         );
       }
     }
+  });
+});
+
+describe('two machines that change from plain routes to WireGuard', function () {
+  const sites = useSites(this, async () => {
+    await sites.addRouter('r', '198.51.100.2');
+    await sites.addHost('a', 'r', '192.168.1.10');
+    await sites.addHost('b', 'r', '192.168.1.11');
+    for (const name of ['a', 'b']) await sites.start(name);
+    await sites.connected('a', 'b', 'direct');
+    await sites.sh(
+      'r',
+      `ip route add 10.244.1.0/24 via 192.168.1.10
+      ip addr add 2001:db8::1/64 dev lan nodad
+      ip route add fd00:0:0:1::/64 via 2001:db8::a`,
+    );
+    await sites.sh('a', 'ip addr add 2001:db8::a/64 dev eth0 nodad');
+  });
+  /** In which families the router, which is no node, gets the page of the pod on `a`. */
+  const reachedFromLan = () =>
+    Promise.all(
+      sites.podAddresses('a').map(async (address) => {
+        const url = `http://${address.includes(':') ? `[${address}]` : address}:8080/`;
+        return (await sites.sh('r', `curl -gs --noproxy '*' -m 2 ${url} || true`)).includes(SECRET);
+      }),
+    );
+
+  it('let no other machine of their link route to a pod', async () => {
+    assert.deepEqual(await reachedFromLan(), [false, false]);
+  });
+
+  it('keep a connection between pods open', async () => {
+    const connection = await sites.openConnection('a', 'b');
+    await connection.echoes('before');
+    for (const name of ['a', 'b']) {
+      await sites.start(name, { mode: 'wireguard' });
+      await sites.connected('a', 'b', 'wireguard');
+      await connection.echoes(`after ${name}`);
+    }
+  });
+
+  it('then have no VXLAN device, and admit only the machines that the setting routedFrom names', async () => {
+    assert.doesNotMatch(await sites.sh('a', 'ip link'), /vxlan/);
+    assert.deepEqual(await reachedFromLan(), [false, false]);
+    await sites.start('a', { mode: 'wireguard', routedFrom: ['192.168.1.1', '2001:db8::/64'] });
+    await sites.until('the router is admitted', async () => (await reachedFromLan()).every(Boolean));
+  });
+
+  it('find their rules as they wrote them', async () => {
+    const settings = { mode: 'wireguard', clusterCidr: '10.244.0.0/16', bridge: 'skein0', vxlanDevice: 'skein.vxlan' };
+    const senders = sendersOf(
+      settings as NetworkSettings,
+      { address: '192.168.1.11', podCIDR: '10.244.2.0/24' },
+      [],
+      [],
+    );
+    assert.equal(planSenders(senders, await sites.sh('b', 'iptables-save -t mangle')), '');
   });
 });
 

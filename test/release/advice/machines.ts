@@ -118,6 +118,15 @@ export const paths: Suite = {
       fix: inTurn('reinstall ip', restart(1)),
     },
     {
+      when: 'a machine lacks WireGuard',
+      provoke: inTurn('uninstall wg', restart(1, '--pod-network', 'wireguard')),
+      expect: {
+        NodeEncryptionUnavailable: [/h1 lacks WireGuard/, /Install wireguard-tools/],
+        PodsUnreachable: [/must be encrypted, but h1 lacks WireGuard/, /`skein check --network`/],
+      },
+      fix: inTurn('reinstall wg', restart(1)),
+    },
+    {
       when: "a VPN's route lies in the range of Services",
       provoke: 'ip route add 10.100.0.0/24 dev eth0',
       expect: { NodeRoutesCollide: [/route to 10\.100\.0\.0\/24 by eth0 is in the Service range/, /Remove the route/] },

@@ -10,7 +10,7 @@ import {
   type MachineFacts,
 } from '../../../src/installation/checks.js';
 import { commandForSudo } from '../../../src/installation/layout.js';
-import { installWithApt, isEnterpriseLinux } from '../../../src/installation/packages.js';
+import { installFindings, installWithApt, isEnterpriseLinux } from '../../../src/installation/packages.js';
 
 describe('the facts of a machine', () => {
   it('include a ufw that answers in another language unless it is told not to', async () => {
@@ -66,7 +66,7 @@ describe('what a machine lacks', () => {
         'warning: apt-get install -y iputils-arping',
       ],
     );
-    assert.match(found[0]?.text ?? '', /internal Compose networks are open/);
+    assert.match(found[0]?.text ?? '', /a NetworkPolicy selects.* do not start/);
   });
 
   it('is installed even if the distribution lacks one of the packages', async () => {
@@ -92,6 +92,22 @@ describe('what a machine lacks', () => {
         ['warning', 'apt-get install -y wireguard-go'],
       ],
     );
+  });
+
+  it('is installed unasked where it protects pods, with any package manager', async () => {
+    const missing = ['nft', 'haproxy', 'wg'];
+    const lines: string[] = [];
+    const run = (program: string, args: readonly string[]) => {
+      lines.push([program, ...args].join(' '));
+      return Promise.resolve({ code: 0, stdout: '', stderr: '' });
+    };
+    const protecting = (packageManager: string | undefined) =>
+      judge({ ...bare, missing, packageManager }).filter(({ protects }) => protects);
+    await installFindings({ run }, protecting('dnf'));
+    assert.deepEqual(lines.splice(0), ['dnf install -y nftables', 'dnf install -y wireguard-tools']);
+    await installFindings({ run }, protecting('apt-get'));
+    assert.match(lines.join(), /^env .* apt-get .* install .* nftables wireguard-tools$/);
+    await assert.rejects(installFindings({ run }, protecting(undefined)), /no known package manager/);
   });
 
   it("names the package of the kernel's modules when iptables cannot write a rule", () => {

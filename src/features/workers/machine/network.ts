@@ -12,7 +12,7 @@ import type { PathMesh } from '../../../node/network/paths/mesh.js';
 import type { Member } from '../../../p2p/membership-view.js';
 import type { PeerId } from '../../../p2p/transport.js';
 import type { WorkerSession } from './session.js';
-import { createNodePaths, type NodePathsParts } from '../../../cluster/network/node-paths.js';
+import { alwaysEncrypts, createNodePaths, type NodePathsParts } from '../../../cluster/network/node-paths.js';
 
 export interface WorkerNetworkParts extends Pick<NodePathsParts, 'config' | 'listenHost' | 'address'> {
   readonly clock: Clock;
@@ -59,7 +59,11 @@ export function createWorkerNetwork(parts: WorkerNetworkParts) {
   const nodeOf = (name: string) => mirror.get(NODES.resource, '', name) as Node | undefined;
   const remoteHostOf = (name: string) =>
     name === session.info?.peer ? link.server?.slice(0, link.server.lastIndexOf(':')) : undefined;
-  const addresses = new NodeAddresses({ nodeOf, remoteHostOf });
+  const addresses = new NodeAddresses({
+    nodeOf,
+    remoteHostOf,
+    self: { name: nodeName, encrypts: alwaysEncrypts(parts.config) },
+  });
   const certificates = {
     get tls() {
       return credentials.clientTls;

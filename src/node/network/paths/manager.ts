@@ -32,6 +32,7 @@ import { Gathered } from './gathered.js';
 import { MAX_ADDRESSES, type Announcement, type PathMesh } from './mesh.js';
 import { TICK_MS } from './pair.js';
 import { probeAddress } from './plan-probe-routes.js';
+import { lackOfWireguard, mustEncrypt } from './policy.js';
 import { ProbeRouting } from './probe-routing.js';
 import { openUdpSocket, ProbeSockets, type OpenSocket } from './probe-sockets.js';
 import { Prober } from './prober.js';
@@ -170,6 +171,13 @@ export class PathManager {
       .toSorted((a, b) => (a.node < b.node ? -1 : 1));
   }
 
+  /** Some path must be encrypted, and this machine lacks the programs. */
+  get lacksEncryption(): boolean {
+    if (this.hasWireguard) return false;
+    const { mode } = this.options.settings;
+    return [...this.remotes.byName.values()].some(({ pair, link }) => pair.policy.strict || mustEncrypt(mode, link));
+  }
+
   /** `verify`: also check what only others would have changed. */
   async prepare(self: Self, peers: readonly Peer[], observed: Observed, verify: boolean): Promise<Routing> {
     const { settings, nodeName, port } = this.options;
@@ -201,6 +209,7 @@ export class PathManager {
     this.remotes.update(peers, { name: nodeName, says, around, pathInKernel });
     const remotes = [...this.remotes.byName.values()];
     for (const remote of remotes) this.demands.set(remote, this.demandOf(remote));
+    this.deps.faults?.set('EncryptionUnavailable', this.lacksEncryption ? lackOfWireguard(nodeName) : undefined);
     const routed = remotes.map((remote) => ({
       ...remote.peer,
       route: routeOf(remote, this.remotes.byName) ?? null,

@@ -30,6 +30,10 @@ export const ENCRYPTED: readonly PathKind[] = ['wireguard', 'relay', 'stream'];
 
 const saferOf = (a: RouteMode, b: RouteMode): RouteMode => (ROUTE_MODES.indexOf(a) < ROUTE_MODES.indexOf(b) ? a : b);
 
+/** Whether the mode permits no plain path to a node on such a link. */
+export const mustEncrypt = (mode: RouteMode, lan: LanKind): boolean =>
+  mode === 'wireguard' || (mode === 'auto' && lan !== 'private');
+
 const blocked = (reason: string, strict = false): PathPolicy => ({
   allowed: [],
   tolerated: [],
@@ -38,13 +42,17 @@ const blocked = (reason: string, strict = false): PathPolicy => ({
   reason,
 });
 
+export const lackOfWireguard = (name: string): string =>
+  `${name} lacks WireGuard (install wireguard-tools, and wireguard-go if its kernel has none)`;
+
 /** What keeps a side from encrypting. */
-function obstacleOf(name: string, side: Announcement | 'legacy'): string | undefined {
+export function obstacleOf(
+  name: string,
+  side: Pick<Announcement, 'probeKey' | 'publicKey'> | 'legacy',
+): string | undefined {
   if (side === 'legacy') return `${name} runs an earlier release or an upstream kubelet, which cannot encrypt`;
   if (!side.probeKey) return `the kernel of ${name} cannot route probes (it needs Linux 4.17 with policy routing)`;
-  return side.publicKey
-    ? undefined
-    : `${name} lacks WireGuard (install wireguard-tools, and wireguard-go if its kernel has none)`;
+  return side.publicKey ? undefined : lackOfWireguard(name);
 }
 
 export function policyOf(
@@ -57,15 +65,14 @@ export function policyOf(
   const clear: PathKind[] = lan === 'none' ? ['vxlan'] : ['direct', 'vxlan'];
   if (says === undefined) {
     const strict = own.says.mode === 'wireguard';
-    return { allowed: [], tolerated: strict ? [] : clear, probed: false, strict };
+    return { allowed: [], tolerated: mustEncrypt(own.says.mode, lan) ? [] : clear, probed: false, strict };
   }
   const mode = says === 'legacy' ? own.says.mode : saferOf(own.says.mode, says.mode);
   const obstacle = obstacleOf(own.name, own.says) ?? obstacleOf(other.name, says);
-  if (mode === 'wireguard') {
-    return obstacle === undefined
-      ? { allowed: ENCRYPTED, tolerated: [], initial: 'wireguard', probed: true, strict: true }
-      : blocked(`podNetwork is wireguard, but ${obstacle}`, true);
-  }
+  if (obstacle !== undefined && mustEncrypt(mode, lan))
+    return blocked(`pod traffic must be encrypted, but ${obstacle}`, true);
+  if (mode === 'wireguard')
+    return { allowed: ENCRYPTED, tolerated: [], initial: 'wireguard', probed: true, strict: true };
   const probed = says !== 'legacy' && says.probeKey !== undefined && own.says.probeKey !== undefined;
   const tolerated = probed ? [...clear, ...(obstacle === undefined ? ENCRYPTED : [])] : [];
   const policy = { tolerated, probed, strict: false };

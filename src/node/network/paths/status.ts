@@ -44,6 +44,8 @@ export interface PathStatus {
 export interface PathView {
   /** One entry for each other node that has an address and a pod CIDR, sorted by name. */
   paths(): readonly PathStatus[];
+  /** Some path must be encrypted, and this machine lacks the programs. */
+  readonly lacksEncryption?: boolean;
   /** Called when anything but a round trip time has changed. */
   onPathChange(listener: () => void): Cancel;
 }

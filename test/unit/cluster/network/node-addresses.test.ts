@@ -34,10 +34,22 @@ function addressesWith(path: Partial<PathStatus>, connection: { remoteHost?: str
 }
 
 describe('the address at which a node is reached', () => {
-  it('is its InternalIP on the same link and over unencrypted paths', () => {
-    for (const path of [{ path: 'direct', sameLink: true }, { path: 'vxlan' }, { sameLink: true }] as const) {
+  it('is its InternalIP over unencrypted paths', () => {
+    for (const path of [{ path: 'direct', sameLink: true }, { path: 'vxlan' }] as const) {
       assert.deepEqual(addressesWith(path).hosts(), [INTERNAL, INTERNAL]);
     }
+  });
+
+  it('is its InternalIP only for TLS where a tunnel crosses a shared link', () => {
+    assert.deepEqual(addressesWith({ sameLink: true }, { remoteHost: INTERNAL }).hosts(), [INTERNAL, IN_POD_NETWORK]);
+  });
+
+  it('is in the pod network before any path is known, if all traffic must be encrypted', () => {
+    const from = (name: string) =>
+      new NodeAddresses({ nodeOf: () => HOME, remoteHostOf: () => INTERNAL, self: { name, encrypts: true } });
+    assert.equal(from('here').endpointHost('home', INTERNAL), IN_POD_NETWORK);
+    assert.equal(from('here').endpointHost('home', '10.244.2.7'), '10.244.2.7');
+    assert.equal(from('home').endpointHost('home', INTERNAL), INTERNAL);
   });
 
   it('is its address in the pod network behind a NAT', () => {
@@ -46,13 +58,13 @@ describe('the address at which a node is reached', () => {
     }
   });
 
-  it('stays the InternalIP for host-network pods of a node that is connected at it, also while its agent restarts', () => {
+  it('stays the InternalIP for host-network pods of an unrouted node that is connected at it, also while its agent restarts', () => {
     const connection: { remoteHost?: string } = { remoteHost: INTERNAL };
-    const { addresses, view, hosts } = addressesWith({}, connection);
+    const { addresses, view, hosts } = addressesWith({ path: 'none' }, connection);
     addresses.onChange(() => assert.fail('nothing has changed'));
     delete connection.remoteHost;
     addresses.update(view);
-    assert.deepEqual(hosts(), [IN_POD_NETWORK, INTERNAL]);
+    assert.deepEqual(hosts(), [INTERNAL, INTERNAL]);
   });
 
   it('falls back to the InternalIP without a working tunnel, but only where TLS tells who answers', () => {

@@ -39,6 +39,7 @@ describe('the condition NetworkUnavailable', () => {
   let h: Harness;
   let broken: string | undefined;
   let dead: string | undefined;
+  let lacking: string | undefined;
   let events: string[];
   let changed: () => void;
   const HELD_MS = BROKEN_MS + SETTLE_MS + 2_000;
@@ -54,7 +55,7 @@ describe('the condition NetworkUnavailable', () => {
 
   beforeEach(async () => {
     h = harness();
-    [broken, dead, events] = [undefined, undefined, []];
+    [broken, dead, lacking, events] = [undefined, undefined, undefined, []];
     const listeners = new Set<() => void>();
     const onChange = (listener: () => void) => (listeners.add(listener), () => void listeners.delete(listener));
     changed = () => listeners.forEach((listener) => listener());
@@ -70,13 +71,20 @@ describe('the condition NetworkUnavailable', () => {
       const paths = (): PathStatus[] =>
         NAMES.filter((node) => node !== name).map((node) => {
           const reachable = broken !== name && broken !== node;
-          return { node, path: 'direct', encrypted: false, sameLink: true, reachable, reason: 'open a port' };
+          const path = lacking === name || lacking === node ? 'none' : 'direct';
+          return { node, path, encrypted: false, sameLink: true, reachable, reason: 'open a port' };
         });
       return new PathMonitor(
         {
           ...h,
           nodes: h.informers.of(NODES),
-          view: { paths, onPathChange: onChange },
+          view: {
+            paths,
+            onPathChange: onChange,
+            get lacksEncryption() {
+              return lacking === name;
+            },
+          },
           membership: { members: () => members() as unknown as Member[], onChange },
           publish: (summary) => (published.set(name, summary), changed()),
           nodeEvent: (type, reason, message) => events.push(`${name} ${type} ${reason}: ${message}`),
@@ -87,6 +95,23 @@ describe('the condition NetworkUnavailable', () => {
     await h.run(...monitors);
   });
   afterEach(() => h.stop());
+
+  it('is set at once on a newer node that lacks WireGuard', async () => {
+    lacking = broken = 'b';
+    await pass(0);
+    assert.deepEqual(conditions(), [undefined, 'True', undefined]);
+    await pass(HELD_MS);
+    assert.deepEqual(conditions(), [undefined, 'True', undefined]);
+  });
+
+  it('leaves the pods with a first node that lacks WireGuard, until the others outnumber it', async () => {
+    [lacking, broken, dead] = ['a', 'a', 'c'];
+    await pass(HELD_MS);
+    assert.deepEqual(conditions().slice(0, 2), [undefined, 'True']);
+    dead = undefined;
+    await pass(HELD_MS);
+    assert.deepEqual(conditions().slice(0, 2), ['True', 'False']);
+  });
 
   it('is set on the broken node alone, with one Event, and cleared when traffic passes again', async () => {
     broken = 'a';

@@ -119,6 +119,23 @@ describe('the scheduler', () => {
     await until('bound', () => nodeOf('isolated') === 'upstream');
   });
 
+  it('keeps a pod that a NetworkPolicy selects off a node without nftables, until that has it', async () => {
+    const withFault = (status: string) => ({ conditions: [{ type: 'skein.dev/NetworkPolicyUnenforced', status }] });
+    const lacking = node('a');
+    client.seed(NODES, { ...lacking, status: { ...lacking.status, ...withFault('True') } });
+    client.seed(NETWORKPOLICIES, {
+      metadata: { namespace: 'default', name: 'deny' },
+      spec: { podSelector: { matchLabels: { app: 'db' } } },
+    });
+    client.seed(PODS, pod('plain'));
+    await until('bound', () => nodeOf('plain') === 'a');
+    client.seed(PODS, pod('isolated', {}, {}, { app: 'db' }));
+    await until('condition', () => condition('isolated') !== undefined);
+    assert.match(condition('isolated')?.message ?? '', /lack nftables/);
+    await client.patch(NODES, '', 'a', 'merge', { status: withFault('False') }, { subresource: 'status' });
+    await until('bound', () => nodeOf('isolated') === 'a');
+  });
+
   it('tries a refused pod again when another pod makes room', async () => {
     client.seed(NODES, node('a', { cpu: '1' }));
     client.seed(PODS, pod('first', { cpu: '1' }));

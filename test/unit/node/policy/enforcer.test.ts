@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { systemClock } from '../../../../src/base/clock.js';
-import type { Command } from '../../../../src/platform/host/command.js';
+import { systemCommand, type Command } from '../../../../src/platform/host/command.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { noMetrics } from '../../../../src/base/metrics.js';
 import { seededRandom } from '../../../../src/base/random.js';
@@ -70,5 +70,44 @@ describe('an enforcer that takes over from an earlier one', () => {
     await nodes.stop();
     assert.equal(asked, 3);
     assert.match(text, /ingress4 \{ 10\.244\.0\.2 : jump in4-\w+, 10\.244\.0\.3 : jump /);
+  });
+});
+
+describe('an enforcer without nftables', () => {
+  it('lets only the pods start that no policy selects, and says what to install', async () => {
+    const client = new MemoryClient({ clock: systemClock, random: seededRandom(1) });
+    const deps = { client, clock: systemClock, log: silentLogger, metrics: noMetrics };
+    client.seed(NODES, { metadata: { name: 'here' } });
+    client.seed(NAMESPACES, { metadata: { name: 'x' } });
+    const pod = (name: string) => ({ name, namespace: 'x', uid: name });
+    for (const app of ['db', 'web'])
+      client.seed(PODS, { metadata: { ...pod(app), labels: { app } }, spec: { nodeName: 'here', containers: [] } });
+    client.seed(NETWORKPOLICIES, {
+      metadata: { name: 'deny', namespace: 'x' },
+      spec: { podSelector: { matchLabels: { app: 'db' } } },
+    });
+    const nodes = new Informer(deps, NODES);
+    await nodes.start();
+    const nothing = () => Promise.resolve();
+    const enforcer = new PolicyEnforcer(
+      {
+        ...deps,
+        command: { run: (program, args) => systemCommand.run(`/nowhere/${program}`, args) },
+        nodes,
+        sandboxes: () => Promise.resolve([]),
+        isCurrent: () => true,
+        nodeEvent: () => undefined,
+        tableEvents: { start: nothing, stop: nothing, onChange: () => undefined },
+      },
+      { nodeName: 'here' },
+    );
+    await enforcer.start();
+    try {
+      await enforcer.ready(pod('web'), ['10.244.0.2']);
+      await assert.rejects(enforcer.ready(pod('db'), ['10.244.0.3']), /deny selects this pod.*package nftables/);
+    } finally {
+      await enforcer.stop();
+      await nodes.stop();
+    }
   });
 });

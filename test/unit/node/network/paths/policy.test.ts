@@ -33,8 +33,9 @@ describe('the paths that two nodes may use', () => {
     for (const link of ['public', 'none'] as const) assert.deepEqual(policy(able, able, link).allowed, ENCRYPTED);
   });
 
-  it('are those of the earlier release with a node that runs it, whatever the mode', () => {
-    for (const mode of ['auto', 'direct', 'vxlan'] as const) {
+  it('are those of the earlier release with a node that runs it, where plain routes are chosen', () => {
+    assert.equal(policy(able, 'legacy', 'private').initial, 'direct');
+    for (const mode of ['direct', 'vxlan'] as const) {
       assert.equal(policy({ ...able, mode }, 'legacy', 'public').initial, 'direct');
       assert.equal(policy({ ...able, mode }, 'legacy', 'none').initial, 'vxlan');
     }
@@ -42,7 +43,18 @@ describe('the paths that two nodes may use', () => {
 
   it('need no probe without WireGuard, and name the machine that lacks it', () => {
     assert.equal(policy(able, bare, 'private').initial, 'direct');
-    assert.match(policy(able, bare, 'none').reason ?? '', /^b lacks WireGuard/);
+    assert.match(policy(able, bare, 'private').reason ?? '', /^b lacks WireGuard/);
+  });
+
+  it('are never in clear text beyond a private link in the mode auto', () => {
+    fc.assert(
+      fc.property(announcements, counterparts, fc.constantFrom<LanKind>('public', 'none'), (a, b, link) => {
+        const { allowed, initial } = policy({ ...a, mode: 'auto' }, b, link);
+        assert.ok([...allowed, initial ?? 'wireguard'].every((kind) => ENCRYPTED.includes(kind)));
+      }),
+    );
+    assert.deepEqual(policy(able, bare, 'none').tolerated, []);
+    assert.match(policy(able, bare, 'none').reason ?? '', /must be encrypted, but b lacks WireGuard/);
   });
 
   it('are the same from both ends', () => {
