@@ -24,19 +24,19 @@ async function shell(lab: Lab, host: number, script: string): Promise<string> {
   return stdout.trim();
 }
 
-/** A namespace at 10.99.H.2 behind a bridge of its host, as a pod is. It ends by itself. */
+/** A namespace at 172.30.H.2 behind a bridge of its host, as a pod is. It ends by itself. */
 async function handMadeEnd(lab: Lab, host: number, mtu: number, seconds: number): Promise<End> {
   const pid = await shell(
     lab,
     host,
     `unshare --net sleep ${seconds} </dev/null >/dev/null 2>&1 &
     while [ /proc/$!/ns/net -ef /proc/self/ns/net ]; do sleep 0.01; done
-    ip link add hand0 up type bridge; ip addr add 10.99.${host}.1/24 dev hand0
+    ip link add hand0 up type bridge; ip addr add 172.30.${host}.1/24 dev hand0
     ip link add hand1 mtu ${mtu} up master hand0 type veth peer name eth0 mtu ${mtu} netns $!
-    nsenter --net --target $! sh -ec 'ip addr add 10.99.${host}.2/24 dev eth0; ip link set eth0 up; ip route add default via 10.99.${host}.1'
+    nsenter --net --target $! sh -ec 'ip addr add 172.30.${host}.2/24 dev eth0; ip link set eth0 up; ip route add default via 172.30.${host}.1'
     echo $!`,
   );
-  return { host, ip: `10.99.${host}.2`, pid };
+  return { host, ip: `172.30.${host}.2`, pid };
 }
 
 function keyPair() {
@@ -53,7 +53,7 @@ async function connectByHand(lab: Lab, path: Path): Promise<void> {
     [1, 2, first, second],
     [2, 1, second, first],
   ] as const) {
-    const [network, address] = [`10.99.${other}.0/24`, await lab.run('address', other, '--public')];
+    const [network, address] = [`172.30.${other}.0/24`, await lab.run('address', other, '--public')];
     // The control sockets of all hosts are in one directory.
     const device = `hand${process.pid}h${host}`;
     const tunnel = `ip link add ${device} type wireguard 2>/dev/null || wireguard-go ${device} >/dev/null 2>&1
