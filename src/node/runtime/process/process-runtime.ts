@@ -77,6 +77,7 @@ type Observed = { readonly sandboxes: readonly Sandbox[]; readonly containers: r
 const STOP_POLL_MS = 20;
 /** The interval between checks for supervisors that died without recording an exit, in milliseconds. */
 const CHECK_MS = 2_000;
+const ROOT_POLL_MS = 10;
 
 export class ProcessRuntime implements Runtime {
   readonly name = 'process';
@@ -271,6 +272,7 @@ export class ProcessRuntime implements Runtime {
     const { config } = await this.container(id);
     const state = await this.runningState(id);
     if (!state) throw new RuntimeError('ERR_EXEC', `container ${id} is not running`);
+    if (this.hasPrivateRoot(config)) await this.awaitPrivateRoot(id, state.pid, options.signal);
     const cwd = config.workingDir ?? '/';
     const enter = [
       'nsenter',
@@ -285,6 +287,16 @@ export class ProcessRuntime implements Runtime {
       env: await this.environment(config),
       cwd: this.hasPrivateRoot(config) ? '/' : this.workingDirectory(id, config),
     });
+  }
+
+  /** A new container still has the machine's root, and a command that entered it would write there. */
+  private async awaitPrivateRoot(id: string, pid: number, signal: AbortSignal | undefined): Promise<void> {
+    const machine = await stat('/');
+    for (; ; await this.deps.clock.sleep(ROOT_POLL_MS, signal)) {
+      const root = await stat(`/proc/${pid}/root`).catch(() => undefined);
+      if (!root) throw new RuntimeError('ERR_EXEC', `container ${id} is not running`);
+      if (root.dev !== machine.dev || root.ino !== machine.ino) return;
+    }
   }
 
   /** Output from now on. The input is not connected. */
