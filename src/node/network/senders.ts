@@ -2,9 +2,11 @@
 import {
   hostNetwork,
   ipFamilyOf,
+  parseAddress,
   parseNetwork,
   requireAddress,
   requireNetwork,
+  type IpFamily,
   type IpNetwork,
 } from '../../base/ip-address.js';
 import { gatewayAddress, gatewayOf6 } from './cidr.js';
@@ -15,10 +17,13 @@ import { isOnLink } from './plan.js';
 /** `docker0` has the containers of the machine's own engine, such as those of a build. */
 const devicesOf = ({ bridge, vxlanDevice }: NetworkSettings) => [bridge, vxlanDevice, 'lo', 'docker0'];
 
-const chosenSources = ({ routedFrom = [] }: NetworkSettings, family: 'IPv4' | 'IPv6'): IpNetwork[] =>
-  routedFrom
-    .map((text) => parseNetwork(text) ?? hostNetwork(requireAddress(text)))
-    .filter((network) => ipFamilyOf(network) === family);
+function networkOf(text: string): IpNetwork | undefined {
+  const address = parseAddress(text);
+  return address ? hostNetwork(address) : parseNetwork(text);
+}
+
+const chosenSources = ({ routedFrom = [] }: NetworkSettings, family: IpFamily): IpNetwork[] =>
+  routedFrom.flatMap((text) => networkOf(text) ?? []).filter((network) => ipFamilyOf(network) === family);
 
 /** A plain route shows only a packet's source address, so it admits those of pods and of the nodes on its links. */
 export function sendersOf(

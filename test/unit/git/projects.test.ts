@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { ignoredBy } from '../../../src/compose/build/dockerignore.js';
+import { policySelecting } from '../../../src/api/policy-selection.js';
+import { previewLimits } from '../../../src/cli/git/objects.js';
 import { slugOf } from '../../../src/git/runner/preview-project.js';
 import { plain } from '../../../src/compose/read/tree.js';
 import type { Json } from '../compose/project.js';
@@ -178,6 +180,22 @@ describe('a preview', () => {
     read({ 'compose.yaml': text, ...more }, { previews: '*', domain: 'try.test' });
   const urlsOf = async (services: string) =>
     (await preview(`services: {${services}}`)).translation.services.flatMap(({ urls }) => urls).sort();
+
+  it('opens the internet only to the services that are not on internal networks alone', async () => {
+    const { translation } = await preview(`
+      services: {web: {image: a, networks: [default, back]}, db: {image: a, networks: [back]}}
+      networks: {back: {internal: true}}`);
+    const policies = previewLimits('try', 'try-1').flatMap(([{ kind }, one]) =>
+      kind === 'NetworkPolicy' ? [one] : [],
+    );
+    const toInternet = policies.filter((one) => JSON.stringify(one).includes('ipBlock'));
+    const selectedBy = (some: readonly object[]) =>
+      translation.services.flatMap(({ name, workload }) =>
+        policySelecting((workload as Json).spec.template, some as Json) ? [name] : [],
+      );
+    assert.deepEqual(selectedBy(policies).sort(), ['db', 'web']);
+    assert.deepEqual(selectedBy(toInternet), ['web']);
+  });
 
   it("replaces production's hosts, and keeps services together that share one", async () => {
     const routed = (more = '') => `{image: a, x-skein: {host: shop.test, port: 80, ${more}}}`;
