@@ -245,6 +245,8 @@ describe('a database on a volume with copies', function () {
     });
 
   it('loses no row to a cut by default, and fails over only at the command', async () => {
+    // A machine that has just been connected again still has the state from before the merge.
+    await cluster.allReady();
     await cluster.kubectlMust(1, ['annotate', 'pvc/data-database-0', 'volumes.skein.dev/max-loss-seconds-']);
     const failOver = (host: number, ...flags: string[]) =>
       skeinOn(host, 'volume', 'failover', 'data-database-0', ...flags);
@@ -255,7 +257,6 @@ describe('a database on a volume with copies', function () {
       await eventually(what, 90_000, () => has(other));
       return { host, other, behindMs, sinceMs };
     };
-    for (const host of [1, 2, 3]) await cluster.ready(host);
     assert.match((await failOver(1, '--yes')).stderr, /which is ready.*nothing was changed/);
 
     // The copy's node says this only when the Lease has run out.
@@ -275,6 +276,7 @@ describe('a database on a volume with copies', function () {
     await database.judge(first.sinceMs, false, 0);
     assert.deepEqual(database.broken, []);
 
+    await cluster.allReady();
     const second = await cutUntil('the claim waits', async (other) =>
       /Confirm with --yes/.test((await failOver(other)).stderr),
     );
@@ -288,7 +290,7 @@ describe('a database on a volume with copies', function () {
   }).timeout(360_000);
 
   it("fails over at the command of a project's user, whose consent does not outlast that loss", async () => {
-    for (const host of [1, 2, 3]) await cluster.ready(host);
+    await cluster.allReady();
     const { host, other } = await place();
     const grant = join(cluster.lab.dataDir(other), 'grant.yaml');
     const granted = await skeinOn(other, 'access', 'grant', 'dev', '-p', 'default', '-o', grant);
