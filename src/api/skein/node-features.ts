@@ -5,6 +5,7 @@
 import { NEWEST_MINOR } from '../features/gates.js';
 import type { DeepReadonly } from '../object.js';
 import type { Container, NodeStatus, PodSpec } from '../types/core-v1.js';
+import { handlerWordsOf } from './hidden-words.js';
 
 type Spec = DeepReadonly<PodSpec>;
 type Status = DeepReadonly<NodeStatus>;
@@ -103,6 +104,13 @@ const FEATURES: readonly NodeFeature[] = [
     isUsed: (_, containers) => containers.some(({ env }) => env?.some(({ valueFrom }) => valueFrom?.fileKeyRef)),
   },
   { name: 'HostnameOverride', since: 35, field: 'hostnameOverride', isUsed: (spec) => Boolean(spec.hostnameOverride) },
+  {
+    name: 'HiddenWords',
+    since: 0,
+    field: 'the health checks and hooks of skein up',
+    isUsed: (_, containers) => containers.some((one) => one.envFrom !== undefined && handlerWordsOf(one).length > 0),
+    isSupported: ({ nodeInfo }) => !nodeInfo?.kubeletVersion || nodeInfo.kubeletVersion.includes('skein'),
+  },
 ];
 
 export function neededFeatures(spec: Spec | undefined): NodeFeature[] {

@@ -2,7 +2,7 @@
  * A container carries the hidden words of its probes and hooks, because it can outlive their Secret: an update deletes
  * that while the old pod stops.
  */
-import { revealed, WORD_PREFIX, wordKeyOf, wordsSecretOf } from '../../api/skein/hidden-words.js';
+import { handlerWordsOf, revealed, WORD_PREFIX, wordsSecretOf } from '../../api/skein/hidden-words.js';
 import type { Container } from '../../api/types/core-v1.js';
 import { ownValue } from '../../base/own-value.js';
 import { NOTE } from './container-notes.js';
@@ -13,9 +13,7 @@ export type Notes = Readonly<Record<string, string>>;
 /** The variables that the container gets, and the notes that it carries. */
 export function withoutWords(spec: Container, all: Environment): { env: Environment; notes: Notes } {
   if (wordsSecretOf(spec) === undefined) return { env: all, notes: {} };
-  const { startupProbe, readinessProbe, livenessProbe, lifecycle } = spec;
-  const handlers = [startupProbe, readinessProbe, livenessProbe, lifecycle?.postStart, lifecycle?.preStop];
-  const keys = handlers.flatMap((one) => one?.exec?.command ?? []).flatMap((word) => wordKeyOf(word) ?? []);
+  const keys = handlerWordsOf(spec);
   const values = new Map(all);
   const words = Object.fromEntries(keys.map((key) => [key, values.get(WORD_PREFIX + key)]));
   return {

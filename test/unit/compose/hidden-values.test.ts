@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { missingFeature, neededFeatures } from '../../../src/api/skein/node-features.js';
 import { editsOf } from '../../../src/compose/deploy/edits.js';
 import { withOrigins } from '../../../src/compose/deploy/origins.js';
 import { objectsOf, translate } from '../../../src/compose/translate/translate.js';
@@ -66,6 +67,16 @@ describe("the values of a project's files", () => {
         ['bye', value],
       ],
     );
+  });
+
+  it("keep a pod from Kubernetes' own kubelet only if that would run a check or a hook wrongly", () => {
+    const lacking = (keys: string, kubeletVersion: string) => {
+      const { spec } = (deployed(keys, 'a').service.workload as Json).spec.template;
+      return missingFeature(neededFeatures(spec), { nodeInfo: { kubeletVersion } } as Json)?.name;
+    };
+    assert.equal(lacking(PLACES.healthcheck, 'v1.36.0'), 'HiddenWords');
+    assert.equal(lacking(PLACES.healthcheck, 'v1.36.0+skein'), undefined);
+    assert.equal(lacking(PLACES.command, 'v1.36.0'), undefined);
   });
 
   it('stay annotations if their keys have a prefix', () => {
