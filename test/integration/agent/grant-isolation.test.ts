@@ -4,6 +4,7 @@
  * the program, so new ones are covered. The containers are real processes.
  */
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { Agent, request } from 'node:https';
 import { tmpdir } from 'node:os';
@@ -11,13 +12,12 @@ import { dirname, join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { parse } from 'yaml';
-import { apiDocument } from '../../../scripts/generate-api-doc.js';
-import { cliDocument } from '../../../scripts/generate-cli-doc.js';
 import { PROJECT_COMMANDS } from '../../../src/api/skein/project-commands.js';
 import { DATA_ACTIONS } from '../../../src/api/storage/points.js';
 import { bindingsOf, buildRoleOf } from '../../../src/cli/access/objects.js';
 import type { Json } from '../../e2e/harness/api.js';
 import { ROWS, unlistedCommands } from '../../e2e/harness/client-commands.js';
+import { ROOT } from '../../e2e/harness/lab.js';
 import { ADDRESS, localAgents, startTogether, type LocalAgent } from '../../e2e/harness/local-agent.js';
 import { MAIN } from '../../e2e/harness/program.js';
 import { eventually } from '../../support/eventually.js';
@@ -26,6 +26,9 @@ import { skein } from '../../unit/cli/terminal.js';
 
 const PROJECTS = ['shop', 'bank'] as const;
 type Project = (typeof PROJECTS)[number];
+
+/** These pages are generated from the program, and test/unit/docs fails if they differ from it. */
+const reference = (page: string) => readFileSync(join(ROOT, 'docs/reference', page), 'utf8');
 
 const marker = (project: Project, place: string) => `MARK-${project}-${place}-END`;
 
@@ -176,7 +179,7 @@ describe('the holder of a grant', function () {
       'builds/': [`${agent.name}?namespace=${project}&pod=web`],
       'via/': [`${agent.name}/skein/v1/status`],
     };
-    const routes = [...apiDocument().matchAll(/^\| `((?:[A-Z]+, )*[A-Z]+) (\S+)`/gm)];
+    const routes = [...reference('api-reference.md').matchAll(/^\| `((?:[A-Z]+, )*[A-Z]+) (\S+)`/gm)];
     assert.ok(routes.length > 40);
     return routes.flatMap(([, methods = '', path = '']) => {
       const start = path.replace(/\*$/, '');
@@ -265,8 +268,8 @@ describe('the holder of a grant', function () {
     await rm(folder, { recursive: true, force: true });
   });
 
-  it('is tried with every command', async () => {
-    assert.deepEqual(unlistedCommands(await cliDocument()), []);
+  it('is tried with every command', () => {
+    assert.deepEqual(unlistedCommands(reference('cli.md')), []);
   });
 
   it('would be found to see a marker, as the administrator is', async () => {
