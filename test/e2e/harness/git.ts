@@ -40,13 +40,16 @@ export function useGit(cluster: Cluster) {
   const status = async (source: string, at = 1) =>
     statusIn(await get(`/api/v1/namespaces/git-${source}/configmaps/status`, at));
   function skein(...words: string[]) {
+    // The words after the service of `exec` are the container's command.
+    const end = words[0] === 'exec' ? 1 : words.length;
     const [program, ...args] = commandLine(
       MAIN,
-      ...words,
+      ...words.slice(0, end),
       '--kubeconfig',
       cluster.kubeconfig,
       '-s',
       `https://${cluster.lab.address(1)}:6443`,
+      ...words.slice(end),
     );
     return run(program, args, { timeoutMs: PATIENCE_MS });
   }
