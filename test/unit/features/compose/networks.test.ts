@@ -6,6 +6,9 @@ import type { Stored } from '../../../../src/api/object.js';
 import { NAMESPACES, SERVICES } from '../../../../src/api/resource.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { Informer } from '../../../../src/client/informer.js';
+import { silentLogger } from '../../../../src/base/log.js';
+import { TenantWork } from '../../../../src/client/tenant-work.js';
+import { describedServices } from '../../../../src/features/workers/peer/described-services.js';
 import { containersFor, type Container } from '../../../../src/features/compose/containers.js';
 import { LIMITS, SocketServer } from '../../../../src/features/compose/socket-server.js';
 import { containerAddresses, SERVICE_INDEXES } from '../../../../src/node/dns/container-names.js';
@@ -51,6 +54,22 @@ function viewOf(namespace: keyof typeof SERVICES_OF, container: string, inWiki =
 }
 
 describe('the shared networks of Compose projects', () => {
+  it("give a proxy's worker the Secrets with its neighbours' labels, and no other that a Service names", () => {
+    const sentWith = (find: (namespace: string, name: string) => Json) => {
+      const get = ({ resource, namespace, name }: Json) =>
+        resource === 'secrets' ? find(namespace, name) : namespaceOf(name);
+      const tenants = new TenantWork({ log: silentLogger }, 'test');
+      const [proxy] = projectOf('edge').translation.services;
+      const sent = describedServices({ get, list: services } as Json, [podOf('edge', proxy!.name)], tenants);
+      return [...new Set(sent.flatMap(([, one]) => (one?.kind === 'Secret' ? [one.metadata.namespace] : [])))];
+    };
+    assert.deepEqual(sentWith(secretOf), ['edge', 'wiki']);
+    assert.deepEqual(
+      sentWith((...key) => ({ ...secretOf(...key), data: { password: btoa('a') } })),
+      [],
+    );
+  });
+
   it('show a container only its own networks, and only where both namespaces have the label', () => {
     const names = (containers: Container[]) => containers.map(({ name }) => name);
     assert.deepEqual(names(viewOf('edge', 'proxy')), ['edge-proxy-1', 'wiki-web_app-1']);
