@@ -1,16 +1,3 @@
-/** Durations as Go prints and reads them. */
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
-
-/** `1h30m`, `90s`, `1.5h` in milliseconds; undefined for anything else. */
-export function parseDuration(text: string): number | undefined {
-  if (!/^(\d+(\.\d+)?(ms|s|m|h))+$/.test(text)) return text === '0' ? 0 : undefined;
-  let total = 0;
-  for (const [, amount = '', unit = ''] of text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/gy)) {
-    total += Number(amount) * (UNIT_MS[unit] ?? 0);
-  }
-  return total;
-}
-
 /** How long something lasts, in the short form of kubectl's AGE columns: `45s`, `5m30s`, `3h`, `2d4h`, `90d`. */
 export function shortDuration(ms: number): string {
   const seconds = Math.floor(ms / 1000);

@@ -1,4 +1,5 @@
 /** What `skein protect`, `unprotect`, `move` and `status` share. */
+import { parseDuration } from '../api/duration.js';
 import type { Stored } from '../api/object.js';
 import { isNotFound } from '../api/errors.js';
 import { ENDING, FENCING_NAMESPACE } from '../api/federation/fencing.js';
@@ -7,7 +8,6 @@ import { LEASES } from '../api/resource.js';
 import { isRecord } from '../base/is-record.js';
 import type { Client } from '../client/client.js';
 import type { CliContext } from './context.js';
-import { parseDuration } from './duration.js';
 import { CliError, UsageError } from './failure.js';
 import { columns } from './printers/columns.js';
 

@@ -1,7 +1,7 @@
 /** `scripts/chaos`: arguments in, verdict out; exit code 1 when a promise was broken. See `--help`. */
 import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
-import { parseDuration } from '../../src/cli/duration.js';
+import { parseDuration } from '../../src/api/duration.js';
 import { noHostsReason } from '../e2e/harness/lab.js';
 import { CheapRun, cheapText, STAGES, type StageName } from './cheap/run.js';
 import { FAULTS as SECOND_FAULTS, type Fault } from './crowd/findings.js';

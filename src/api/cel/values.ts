@@ -2,6 +2,7 @@
  * Values of CEL at run time: null, boolean, string, number (double), bigint (int), Uint8Array and the classes here.
  * JSON objects are wrapped, not copied: a field is converted when it is read.
  */
+import { exactNanos } from '../duration.js';
 import { exactInteger } from '../../base/json.js';
 import { DYN, type CelType, type ListType, type ObjectType } from './types.js';
 import { isRecord } from '../../base/is-record.js';
@@ -250,38 +251,10 @@ export function parseTimestamp(text: string): CelTimestamp | undefined {
   return new CelTimestamp(BigInt(ms) * 1_000_000n + BigInt(fraction.padEnd(9, '0')));
 }
 
-const UNITS: Readonly<Record<string, bigint>> = {
-  h: 3600n * SECOND,
-  m: 60n * SECOND,
-  s: SECOND,
-  ms: 1_000_000n,
-  us: 1_000n,
-  µs: 1_000n,
-  μs: 1_000n,
-  ns: 1n,
-};
-
 /** Go's durations: `1h30m`, `-1.5s`. */
 export function parseDuration(text: string): CelDuration | undefined {
-  const sign = text.startsWith('-') ? -1n : 1n;
-  const body = text.replace(/^[+-]/, '');
-  if (body === '0') return new CelDuration(0n);
-  const part = /(\d*)(?:\.(\d*))?(h|ms|m|s|us|µs|μs|ns)/y;
-  let ns = 0n;
-  let at = 0;
-  while (at < body.length) {
-    part.lastIndex = at;
-    const match = part.exec(body);
-    if (match === null) return undefined;
-    const [whole, digits = '', fraction = '', unit = ''] = match;
-    if ((digits === '' && fraction === '') || whole.length > 40) return undefined;
-    const scale = UNITS[unit] ?? 0n;
-    ns += BigInt(digits || '0') * scale;
-    if (fraction !== '') ns += (BigInt(fraction) * scale) / 10n ** BigInt(fraction.length);
-    at += whole.length;
-  }
-  if (body === '' || ns > 2n ** 63n - 1n) return undefined;
-  return new CelDuration(sign * ns);
+  const nanos = exactNanos(text);
+  return nanos === undefined ? undefined : new CelDuration(nanos);
 }
 
 export function formatDuration({ ns }: CelDuration): string {

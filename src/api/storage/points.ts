@@ -2,6 +2,7 @@
  * Points: kept snapshots to which the data of a claim can be rewound (ADR 84). A point is named by its time. This is
  * what nodes, peers and clients share of them. Pure.
  */
+import { parseDuration } from '../duration.js';
 import type { DeepReadonly, KubeObject } from '../object.js';
 import { PROJECT_LABEL } from '../skein/compose-labels.js';
 import { trashSource } from './trash.js';
@@ -102,7 +103,6 @@ export interface PointSettings {
 
 export const DEFAULT_POINTS: PointSettings = { updates: 3, scheduled: 9, keepMs: 86_400_000 };
 export const MAX_POINTS: PointSettings = { updates: 10, scheduled: 30, keepMs: 90 * 86_400_000 };
-const UNIT_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 export type PointChoice =
   /** `hasSchedule`: the user has said how many scheduled points there are. */
@@ -115,11 +115,10 @@ export function parsePoints(text: string): PointChoice {
   if (text === 'false') return { type: 'off' };
   const settings = { ...DEFAULT_POINTS };
   for (const part of text === 'true' ? [] : text.split(',', 4)) {
-    const [, key, digits, unit = ''] = /^(updates|scheduled|keep)=(\d{1,6})([smhd]?)$/.exec(part.trim()) ?? [];
-    const value = Number(digits) * (UNIT_MS[unit] ?? 1);
-    if (key === 'keep' && unit !== '' && value > 0 && value <= MAX_POINTS.keepMs) settings.keepMs = value;
-    else if ((key === 'updates' || key === 'scheduled') && unit === '' && value <= MAX_POINTS[key])
-      settings[key] = value;
+    const [, key, given = ''] = /^(updates|scheduled|keep)=(.{1,32})$/.exec(part.trim()) ?? [];
+    const value = (key === 'keep' ? parseDuration(given) : /^\d+$/.test(given) ? Number(given) : undefined) ?? NaN;
+    if (key === 'keep' && value >= 1_000 && value <= MAX_POINTS.keepMs) settings.keepMs = value;
+    else if ((key === 'updates' || key === 'scheduled') && value <= MAX_POINTS[key]) settings[key] = value;
     else {
       const most = `updates=${MAX_POINTS.updates},scheduled=${MAX_POINTS.scheduled},keep=90d`;
       return { type: 'invalid', why: `${POINTS} must be true, false, or settings of at most ${most}` };

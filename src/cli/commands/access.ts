@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { Option, type Command } from 'commander';
 import { stringify } from 'yaml';
+import { parseDuration } from '../../api/duration.js';
 import { dns1123Label } from '../../api/names.js';
 import { parsePeers, PEERS_EXTENSION, PEERS_HEADER } from '../../api/skein/client-failover.js';
 import { clusterNameOf } from '../../api/skein/cluster-name.js';
@@ -12,7 +13,6 @@ import { checkNamespaces, confine, createGrant, listGrants, revokeGrant, tryConf
 import type { Grant } from '../access/objects.js';
 import { addConnectionOptions, connect, credentialsFor, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { parseDuration } from '../duration.js';
 import { CliError, UsageError } from '../failure.js';
 import { buildOf } from '../git/settings.js';
 import { checkBuilder } from '../images/builder-check.js';
@@ -90,7 +90,7 @@ function grantOf(name: string, flags: GrantFlags): Grant {
 }
 
 function lifeOf(text: string): number {
-  const lifeMs = /^\d{1,4}d$/.test(text) ? Number.parseInt(text, 10) * DAY_MS : parseDuration(text);
+  const lifeMs = parseDuration(text);
   if (lifeMs !== undefined && lifeMs >= LEAST_LIFE_MS && lifeMs <= 9_999 * DAY_MS) return lifeMs;
   throw new UsageError(`--expires: "${text}" is not a duration of 10m or more, such as 8h or 30d`);
 }

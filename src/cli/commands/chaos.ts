@@ -3,6 +3,7 @@
  * them.
  */
 import { Option, type Command } from 'commander';
+import { parseDuration } from '../../api/duration.js';
 import { seededRandom, systemRandom, safeSuffix } from '../../base/random.js';
 import { Canary } from '../chaos/canary.js';
 import { hasPassed, reportText, type ChaosReport } from '../chaos/report.js';
@@ -10,7 +11,6 @@ import { runChaos } from '../chaos/run.js';
 import { findTargets, missingToWhole, type Action } from '../chaos/targets.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { parseDuration } from '../duration.js';
 import { CliError, SilentExit, UsageError } from '../failure.js';
 import { jsonText } from '../printers/documents.js';
 

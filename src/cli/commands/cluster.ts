@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { stringify } from 'yaml';
+import { parseDuration } from '../../api/duration.js';
 import type { KubeObject } from '../../api/object.js';
 import { NODES } from '../../api/resource.js';
 import { systemCommand } from '../../platform/host/command.js';
@@ -11,7 +12,6 @@ import { HttpClient } from '../../client/http-client.js';
 import { ClusterError, LocalClusters } from '../../installation/cluster/cluster.js';
 import { DEFAULT_NAME, describeCluster, type ClusterDescription } from '../../installation/cluster/kind-config.js';
 import type { CliContext } from '../context.js';
-import { parseDuration } from '../duration.js';
 import { CliError, systemText, UsageError } from '../failure.js';
 import {
   changeKubeconfig,

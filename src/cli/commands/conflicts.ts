@@ -1,12 +1,12 @@
 /** `skein conflicts`: what merges after splits overrode, with both values. */
 import { Option, type Command } from 'commander';
+import { parseDuration } from '../../api/duration.js';
 import { CONFLICTS_PATH, type ListedConflict, type ListedValue } from '../../api/skein/conflicts.js';
 import { stringifyJson } from '../../base/json.js';
 import { pathOf } from '../../client/http-client.js';
 import { rfc3339 } from '../../base/clock.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { parseDuration } from '../duration.js';
 import { UsageError } from '../failure.js';
 import { columns } from '../printers/columns.js';
 import { jsonText } from '../printers/documents.js';

@@ -1,12 +1,12 @@
 /** `skein delete`: by name, by labels, by manifest; waits until the objects are gone. */
 import { Option, type Command } from 'commander';
+import { parseDuration } from '../../api/duration.js';
 import { ApiError, isExpired, isNotFound } from '../../api/errors.js';
 import type { KubeObject } from '../../api/object.js';
 import type { DeleteOptions } from '../../client/client.js';
 import { pathOf, type HttpClient } from '../../client/http-client.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { parseDuration } from '../duration.js';
 import { CliError, describeFailure, SilentExit, UsageError } from '../failure.js';
 import { ManifestResolver } from '../manifest-targets.js';
 import { readManifests, type Manifest } from '../manifests.js';

@@ -1,9 +1,10 @@
 /** `skein link`: links to other clusters, and the namespaces that may cross them. */
 import type { Command } from 'commander';
+import { parseDuration } from '../../api/duration.js';
 import { LINK_TOKENS_PATH, LINKS_PATH, type LinkSummary } from '../../api/skein/links.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { parseDuration, shortDuration } from '../duration.js';
+import { shortDuration } from '../duration.js';
 import { UsageError } from '../failure.js';
 import { columns } from '../printers/columns.js';
 import { refuseIfEnding, refuseIfProtecting } from '../protections.js';

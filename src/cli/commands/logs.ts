@@ -1,6 +1,7 @@
 /** `skein logs`: of a pod, of one pod of what owns pods, or (by labels) of all pods that match, dead ones too. */
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
+import { parseDuration } from '../../api/duration.js';
 import { isNotFound } from '../../api/errors.js';
 import type { KubeObject, Stored } from '../../api/object.js';
 import { PODS } from '../../api/resource.js';
@@ -9,7 +10,6 @@ import { pathOf, type HttpClient } from '../../client/http-client.js';
 import { addProjectOptions, type ProjectFlags } from '../compose/project-flags.js';
 import { addConnectionOptions, connect } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { parseDuration } from '../duration.js';
 import { CliError, UsageError } from '../failure.js';
 import { printMerged } from '../merged-logs.js';
 import { followPodLog } from '../pod-log-follower.js';

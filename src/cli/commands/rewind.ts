@@ -1,5 +1,6 @@
 /** `skein rewind`: returns the data of a project's volumes to a point, and keeps the version that is deployed. */
 import { Option, type Command } from 'commander';
+import { parseDuration } from '../../api/duration.js';
 import { dns1123Label } from '../../api/names.js';
 import { rewindCopy } from '../../compose/deploy/rewind-copy.js';
 import { rewind, type Wish } from '../../compose/deploy/rewind.js';
@@ -7,7 +8,6 @@ import { addProjectOptions } from '../compose/project-flags.js';
 import type { SessionFlags } from '../compose/session.js';
 import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { parseDuration } from '../duration.js';
 import { UsageError } from '../failure.js';
 import { confirm } from '../service.js';
 import { openData } from '../volume-points.js';

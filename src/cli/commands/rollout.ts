@@ -1,11 +1,11 @@
 /** `skein rollout status|restart|undo`: follows a change of a workload's pods, starts one, and takes it back. */
 import type { Command } from 'commander';
+import { parseDuration } from '../../api/duration.js';
 import { rfc3339 } from '../../base/clock.js';
 import type { KubeObject } from '../../api/object.js';
 import { pathOf } from '../../client/http-client.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { parseDuration } from '../duration.js';
 import { CliError, UsageError } from '../failure.js';
 import { ServedResources, type ServedResource } from '../resources.js';
 import { parseTargets, resolveTargets, singularOf } from '../targets.js';

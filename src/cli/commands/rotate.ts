@@ -2,6 +2,7 @@
  * `skein rotate`: starts a key rotation and follows it. The peers carry it out, so it continues without this command.
  */
 import type { Command } from 'commander';
+import { parseDuration } from '../../api/duration.js';
 import { ApiError, isNotFound } from '../../api/errors.js';
 import {
   DEFAULT_GRACE_SECONDS,
@@ -13,7 +14,6 @@ import {
 } from '../../api/skein/key-rotation.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { parseDuration } from '../duration.js';
 import { CliError, UsageError } from '../failure.js';
 import { columns } from '../printers/columns.js';
 import { confirm, progress } from '../service.js';

@@ -1,8 +1,9 @@
 /** `skein token create|list|revoke`: what lets other machines join. */
 import { Option, type Command } from 'commander';
+import { parseDuration } from '../../api/duration.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { parseDuration, shortDuration } from '../duration.js';
+import { shortDuration } from '../duration.js';
 import { CliError, UsageError } from '../failure.js';
 import { isNotFound } from '../../api/errors.js';
 import { columns } from '../printers/columns.js';

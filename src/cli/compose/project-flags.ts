@@ -1,9 +1,9 @@
 /** The flags that choose a Compose project. */
 import { Option, type Command } from 'commander';
+import { parseDuration } from '../../api/duration.js';
 import { ownValue } from '../../base/own-value.js';
 import type { ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { parseDuration } from '../duration.js';
 import { UsageError } from '../failure.js';
 
 export interface ProjectFlags extends ConnectionFlags {

@@ -2,6 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { posix, resolve } from 'node:path';
 import { generateX25519Identity } from 'age-encryption';
+import { parseDuration } from '../../api/duration.js';
 import { dns1123Subdomain } from '../../api/names.js';
 import { DEFAULT_BUILD_LIMITS, MAX_BUILD_MS } from '../../api/skein/builds.js';
 import type { GitSettings } from '../../api/skein/git-sources.js';
@@ -15,7 +16,7 @@ import { isHttpsUrl } from '../../platform/net/https-fetch.js';
 import { diskFiles, explained, projectPath } from '../compose/project.js';
 import type { ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { parseDuration, shortDuration } from '../duration.js';
+import { shortDuration } from '../duration.js';
 import { CliError, systemText, UsageError } from '../failure.js';
 import { isBranchName } from '../../git/repository/branches.js';
 import { givesRoot } from '../../git/machine-paths.js';

@@ -2,6 +2,7 @@
  * Gateways with their routes to a {@link RoutingTable}. Pure. Which route is attached where is decided by
  * `api/gateway`.
  */
+import { parseDuration } from '../../api/duration.js';
 import { keyOf, type Stored } from '../../api/object.js';
 import {
   byAge,
@@ -296,14 +297,8 @@ function grpcPath(method: { type?: string; service?: string; method?: string } =
     : { path: `/${service}/${name}`, match: 'exact' };
 }
 
-const UNITS: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
-
 /** Returns the shortest of durations such as `1m30s`; one of zero is no limit. */
 function shortest(...durations: readonly (string | undefined)[]): number | undefined {
-  const all = durations.flatMap((text) => {
-    const parts = [...(text ?? '').matchAll(/(\d{1,9})(h|ms|m|s)/g)];
-    const sum = parts.reduce((ms, [, count, unit]) => ms + Number(count) * (UNITS[unit ?? ''] ?? 0), 0);
-    return sum > 0 ? [sum] : [];
-  });
+  const all = durations.flatMap((text) => parseDuration(text ?? '') || []);
   return all.length === 0 ? undefined : Math.min(...all);
 }

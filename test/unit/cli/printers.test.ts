@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
+import { parseDuration, durationNanos } from '../../../src/api/duration.js';
 import { statusText, type ClusterStatus } from '../../../src/cli/commands/status.js';
-import { parseDuration, shortDuration } from '../../../src/cli/duration.js';
+import { shortDuration } from '../../../src/cli/duration.js';
 import { columns } from '../../../src/cli/printers/columns.js';
 import { describeObject, labelOf } from '../../../src/cli/printers/description.js';
 import { jsonText, yamlText } from '../../../src/cli/printers/documents.js';
@@ -67,18 +68,18 @@ describe('documents', () => {
 });
 
 describe('durations', () => {
-  it('are read as Go reads them', () => {
-    assert.deepEqual(['24h', '1h30m', '1.5s', '100ms', '0', '5', '1d', '', '-1h'].map(parseDuration), [
-      86_400_000,
-      5_400_000,
-      1_500,
-      100,
-      0,
-      undefined,
-      undefined,
-      undefined,
-      undefined,
-    ]);
+  it('are read as Go reads them, and with days', () => {
+    const lengths = {
+      '24h': 86_400_000,
+      '1h30m': 5_400_000,
+      '1.5s': 1_500,
+      '100ms': 100,
+      '0': 0,
+      '2d12h': 216_000_000,
+    };
+    for (const [text, ms] of Object.entries(lengths)) assert.equal(parseDuration(text), ms, text);
+    for (const text of ['5', '', '-1h', 'd', '.s', '1w', '999999d']) assert.equal(parseDuration(text), undefined, text);
+    assert.deepEqual(['-1.5s', '1d'].map(durationNanos), [-1.5e9, undefined]);
   });
 
   it('are printed as in the AGE columns of kubectl', () => {

@@ -52,6 +52,7 @@ describe('points', () => {
       settings: { updates: 5, scheduled: 9, keepMs: 48 * HOUR },
       hasSchedule: false,
     });
+    assert.deepEqual(parsePoints('keep=1h30m'), parsePoints('keep=90m'));
     for (const text of ['', 'yes', 'keep=5', 'keep=0s', 'keep=91d', 'updates=11', 'updates=1h', 'scheduled=-1'])
       assert.equal(parsePoints(text).type, 'invalid', text);
   });
