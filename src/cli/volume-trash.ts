@@ -3,6 +3,7 @@
  * user without that right gets the entries of one namespace from a peer, and cannot purge.
  */
 import { Option, type Command } from 'commander';
+import { concurrently } from '../base/concurrently.js';
 import { UNDELETED } from '../api/backups/deleted-namespace.js';
 import { ApiError, isForbidden, isNotFound } from '../api/errors.js';
 import { isUpstreamKubelet } from '../api/skein/node-kinds.js';
@@ -120,22 +121,19 @@ export async function listAll(client: HttpClient, flags: ListFlags, context: Cli
   const waiting = nodes.filter(({ metadata }) => !isUpstreamKubelet(metadata.labels));
   const found: Found[] = [];
   const silent: string[] = [];
-  const ask = async () => {
-    for (let node = waiting.shift(); node; node = waiting.shift()) {
-      const { name } = node.metadata;
-      try {
-        if (!isReady(node)) throw new CliError('it is not ready');
-        found.push(...(await listNode(client, name)));
-      } catch (error) {
-        if (isForbidden(error)) throw error;
-        // A release without a trash.
-        if (error instanceof ApiError && error.code === 404) continue;
-        silent.push(name);
-        context.stderr.write(`Warning: the trash of node ${name} is not shown: ${printable(systemText(error))}\n`);
-      }
+  await concurrently(waiting, NODES_AT_ONCE, async (node) => {
+    const { name } = node.metadata;
+    try {
+      if (!isReady(node)) throw new CliError('it is not ready');
+      found.push(...(await listNode(client, name)));
+    } catch (error) {
+      if (isForbidden(error)) throw error;
+      // A release without a trash.
+      if (error instanceof ApiError && error.code === 404) return;
+      silent.push(name);
+      context.stderr.write(`Warning: the trash of node ${name} is not shown: ${printable(systemText(error))}\n`);
     }
-  };
-  await Promise.all(Array.from({ length: NODES_AT_ONCE }, ask));
+  });
   const items = found
     .filter(({ claim }) => flags.namespace === undefined || claim?.namespace === flags.namespace)
     .sort(newestFirst);

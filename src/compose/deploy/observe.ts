@@ -1,4 +1,5 @@
 /** The first step of every command: all that it needs to know about the cluster. Nothing is written. */
+import { poll } from '../../base/poll.js';
 import type { CopyRecord } from '../../api/backups/copy-record.js';
 import type { Stored } from '../../api/object.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
@@ -46,11 +47,11 @@ export async function observe(client: ProjectClient): Promise<Observed> {
 
 /** Waits for the workloads that an interrupted command has begun to delete. */
 export async function observeSettled({ client, clock, timeoutMs }: Session): Promise<Observed> {
-  for (const deadlineMs = clock.monotonicMs() + timeoutMs; ; await clock.sleep(1_000)) {
+  return poll(clock, 1_000, timeoutMs, async (isLate) => {
     const observed = await observe(client);
     const isSettled = !observed.existing.some((one) => isWorkload(one) && one.metadata.deletionTimestamp);
-    if (isSettled || clock.monotonicMs() > deadlineMs) return observed;
-  }
+    return isSettled || isLate() ? observed : undefined;
+  });
 }
 
 /** The claims that the services mount, and that neither exist nor will be created. */

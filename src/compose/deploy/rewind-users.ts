@@ -1,4 +1,5 @@
 /** Stops and starts the users of a rewind's volumes: the project's services in order, and any other workload. */
+import { poll } from '../../base/poll.js';
 import { hasJobEnded, podOf, switchOf } from '../../api/backups/workloads.js';
 import { controllerOf, type Stored } from '../../api/object.js';
 import * as resources from '../../api/resource.js';
@@ -97,12 +98,11 @@ export async function stopUsers(session: Session, record: RewindRecord): Promise
   await eachOther(client, record, false);
   await execute(session, planStop({ workloads: servicesIn(observed, record), named: [] }), observed);
   const claims = record.targets.map(({ claim }) => claim);
-  for (const deadlineMs = clock.monotonicMs() + timeoutMs; ; await clock.sleep(POLL_MS)) {
+  await poll(clock, POLL_MS, timeoutMs, async (isLate) => {
     const [pod] = await podsUsing(client, claims);
-    if (!pod) return;
-    if (clock.monotonicMs() > deadlineMs)
-      throw new DeployError(`timed out while the pod ${pod.metadata.name} is stopping`);
-  }
+    if (pod && isLate()) throw new DeployError(`timed out while the pod ${pod.metadata.name} is stopping`);
+    return !pod || undefined;
+  });
 }
 
 /** Starts what is still stopped, and waits for the project's services. */

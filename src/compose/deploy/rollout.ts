@@ -1,4 +1,5 @@
 /** Carries out a plan: each step when those that it depends on are ready, until all are healthy or one fails. */
+import { poll } from '../../base/poll.js';
 import { asHealthCheck } from '../../api/problems/problem.js';
 import type { KubeObject, Stored } from '../../api/object.js';
 import type { Pod, Service } from '../../api/types/core-v1.js';
@@ -138,12 +139,11 @@ export class Rollout {
     const { clock, timeoutMs } = this.session;
     const isLeft = ({ metadata, status }: Pod) =>
       metadata.deletionTimestamp !== undefined || !['Succeeded', 'Failed'].includes(status?.phase ?? '');
-    for (const deadlineMs = clock.monotonicMs() + timeoutMs; ; await clock.sleep(POLL_MS)) {
+    await poll(clock, POLL_MS, timeoutMs, async (isLate) => {
       const pod = (await this.client.pods()).find((one) => services.includes(serviceOf(one)) && isLeft(one));
-      if (!pod) return;
-      if (clock.monotonicMs() > deadlineMs)
-        throw new DeployError(`timed out while the pod ${pod.metadata.name} is stopping`);
-    }
+      if (pod && isLate()) throw new DeployError(`timed out while the pod ${pod.metadata.name} is stopping`);
+      return !pod || undefined;
+    });
   }
 
   private async start(step: Step): Promise<void> {

@@ -2,6 +2,7 @@
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { stripVTControlCharacters } from 'node:util';
+import { poll } from '../../base/poll.js';
 import { beyondClassic, platformArgumentsIn } from '../../api/dockerfile/classic.js';
 import { parseDockerfile } from '../../api/dockerfile/parse.js';
 import { listOf, matching, number, record, text as isText } from '../../api/node-calls/shapes.js';
@@ -74,14 +75,14 @@ export function holderOf(namespace: string, { node, memoryBytes, timeoutMs }: Bu
 }
 
 export async function untilRunning(client: ProjectClient, clock: Clock, pod: Pod): Promise<void> {
-  for (const deadlineMs = clock.monotonicMs() + START_MS; ; await clock.sleep(POLL_MS)) {
+  await poll(clock, POLL_MS, START_MS, async (isLate) => {
     const { phase, message, containerStatuses } = ((await client.find(pod)) as Pod | undefined)?.status ?? {};
-    if (phase === 'Running') return;
-    if (phase === 'Pending' && clock.monotonicMs() < deadlineMs) continue;
+    if (phase === 'Running') return true;
+    if (phase === 'Pending' && !isLate()) return undefined;
     throw new Error(
       message ?? containerStatuses?.[0]?.state?.waiting?.message ?? 'the pod of the build does not start',
     );
-  }
+  });
 }
 
 /** A node of release 0.4 gives the classic builder whatever it gets. */

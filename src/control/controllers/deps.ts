@@ -50,5 +50,7 @@ export function eventRecorders(
 export const lastEvents = ({ clock, events }: SharedDeps): Service => ({
   name: 'last-events',
   start: () => Promise.resolve(),
-  stop: () => waitAtMost(clock, LAST_EVENTS_MS, Promise.all([...TELL_OF_EACH_POD].map((one) => events(one).flush()))),
+  async stop() {
+    await waitAtMost(clock, LAST_EVENTS_MS, Promise.all([...TELL_OF_EACH_POD].map((one) => events(one).flush())));
+  },
 });

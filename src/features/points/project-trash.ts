@@ -1,4 +1,5 @@
 /** The entries of the nodes' trash that belong to one namespace, and not to an earlier one of its name. */
+import { concurrently } from '../../base/concurrently.js';
 import { UNDELETED } from '../../api/backups/deleted-namespace.js';
 import { ApiError } from '../../api/errors.js';
 import type { Stored } from '../../api/object.js';
@@ -38,18 +39,15 @@ export async function listTrash(scope: Scope) {
   const waiting = (await scope.client.list(NODES)).items.filter(({ metadata }) => !isUpstreamKubelet(metadata.labels));
   const items: object[] = [];
   const silent: string[] = [];
-  const ask = async () => {
-    for (let node = waiting.shift(); node; node = waiting.shift()) {
-      const { name } = node.metadata;
-      try {
-        if (isReady(node)) items.push(...(await entriesOn(name)).map((entry) => ({ ...entry, node: name })));
-        else silent.push(name);
-      } catch (error) {
-        if (!(error instanceof NodeCallError && error.code === 'ERR_UNSUPPORTED')) silent.push(name);
-      }
+  await concurrently(waiting, NODES_AT_ONCE, async (node) => {
+    const { name } = node.metadata;
+    try {
+      if (isReady(node)) items.push(...(await entriesOn(name)).map((entry) => ({ ...entry, node: name })));
+      else silent.push(name);
+    } catch (error) {
+      if (!(error instanceof NodeCallError && error.code === 'ERR_UNSUPPORTED')) silent.push(name);
     }
-  };
-  await Promise.all(Array.from({ length: NODES_AT_ONCE }, ask));
+  });
   return { items, silent };
 }
 

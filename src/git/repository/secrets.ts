@@ -1,11 +1,11 @@
 /** A commit with its secrets decrypted: the files of SOPS, and each `NAME.age`, which also appears as `NAME`. */
 import { armor, Decrypter, identityToRecipient } from 'age-encryption';
+import { matchesWildcard } from '../../base/wildcards.js';
 import { decodeText } from '../../base/text.js';
 import { MAX_FILE_BYTES } from '../../compose/read/budget.js';
 import { sopsFormatOf, type SopsFormat } from '../../compose/read/sops-format.js';
 import { decryptSops } from '../sops/decrypt.js';
 import { DecryptionError } from '../sops/values.js';
-import { matchesWildcard } from '../wildcards.js';
 import type { Directory, Entry, File } from './tree.js';
 
 export const MAX_ENCRYPTED_FILES = 500;

@@ -1,5 +1,6 @@
 /** One look at the repository, and whether it calls for a run. Nothing is written. */
 import { readFileSync } from 'node:fs';
+import { matchesWildcard } from '../../base/wildcards.js';
 import { shortHash } from '../../api/skein/compose-names.js';
 import { RUNNER_LEVEL, TAGS, type GitSettings, type GitStatus } from '../../api/skein/git-sources.js';
 import type { Clock } from '../../base/clock.js';
@@ -8,7 +9,6 @@ import { DeployError } from '../../compose/deploy/environment.js';
 import { listBranches, type Branches } from '../repository/branches.js';
 import { refused, RepositoryError } from '../repository/remote.js';
 import { GitSource, type Keys } from '../source.js';
-import { matchesWildcard } from '../wildcards.js';
 import type { Process } from './context.js';
 
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount';

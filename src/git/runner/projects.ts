@@ -1,6 +1,7 @@
 /** Finds and reads the Compose projects of a commit. They see neither the runner's files nor its environment. Pure. */
 import { createHmac } from 'node:crypto';
 import { posix } from 'node:path';
+import { matchesWildcard } from '../../base/wildcards.js';
 import { objectName } from '../../api/skein/compose-names.js';
 import { REPOSITORIES, type GitSettings } from '../../api/skein/git-sources.js';
 import type { Files } from '../../compose/files.js';
@@ -14,7 +15,6 @@ import { refused } from '../repository/remote.js';
 import { decryptTree } from '../repository/secrets.js';
 import { TreeFiles, type Directory } from '../repository/tree.js';
 import type { Keys } from '../source.js';
-import { matchesWildcard } from '../wildcards.js';
 import { planBuild, type BuildPlan } from './build-plan.js';
 import { asPreview } from './preview-project.js';
 import { addEnvFile, refuseProductionValues, storedVariables, withPreviewFiles } from './variables.js';

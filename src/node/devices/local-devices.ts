@@ -4,9 +4,10 @@
  */
 import { lstat, readdir, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { matchesWildcard } from '../../base/wildcards.js';
 import { isExtendedResource } from '../../api/devices/extended-resources.js';
 import type { CdiDevice } from './cdi-registry.js';
-import { matchesWildcard, type Offer } from './offers.js';
+import { type Offer } from './offers.js';
 import { NO_GRANT, type DeviceSource, type DeviceState, type Grant } from './source.js';
 
 /** Device nodes of one directory, and matches of one pattern. */

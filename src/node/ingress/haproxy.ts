@@ -7,6 +7,7 @@
  */
 import { chmod, chown, copyFile, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { poll } from '../../base/poll.js';
 import type { CommandResult } from '../../platform/host/command.js';
 import { versionProblem } from '../../platform/host/program-versions.js';
 import type { Configuration, ProxyState } from './configuration.js';
@@ -156,12 +157,11 @@ export class Haproxy {
   }
 
   private async waitFor(what: string, condition: () => Promise<boolean>): Promise<void> {
-    const { clock } = this.deps;
-    for (const until = clock.monotonicMs() + RELOAD_TIMEOUT_MS; clock.monotonicMs() < until; await clock.sleep(10)) {
+    await poll(this.deps.clock, 10, RELOAD_TIMEOUT_MS, async (isLate) => {
+      if (isLate()) throw new HaproxyError(`HAProxy did not ${what} in time`);
       // The master ignores signals and commands until it has finished starting.
-      if ((await condition()) && (await this.sendToMaster(conf`show proc`).catch(() => '')) !== '') return;
-    }
-    throw new HaproxyError(`HAProxy did not ${what} in time`);
+      return ((await condition()) && (await this.sendToMaster(conf`show proc`).catch(() => '')) !== '') || undefined;
+    });
   }
 
   private run(args: readonly string[], mayBind = false): Promise<CommandResult> {

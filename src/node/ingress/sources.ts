@@ -1,4 +1,5 @@
 /** The objects that say what HAProxy does on this node, in caches that watch them. */
+import { waitAtMost } from '../../base/at-most.js';
 import type { Clock } from '../../base/clock.js';
 import type { Service as Running } from '../../base/lifecycle.js';
 import type { Logger } from '../../base/log.js';
@@ -132,7 +133,7 @@ export class RoutingSources implements Running {
     const defined = Promise.all(custom.map((one) => one.synced));
     return Promise.all([
       ...Object.values(builtIn).map((one) => one.synced),
-      Promise.race([defined, this.deps.clock.sleep(GATEWAYS_WAIT_MS)]),
+      waitAtMost(this.deps.clock, GATEWAYS_WAIT_MS, defined),
     ]).then(() => undefined);
   }
 

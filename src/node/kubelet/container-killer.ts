@@ -1,4 +1,5 @@
 /** Ends containers: preStop hook, their turn, then the stop signal, then the kill; all within the grace given. */
+import { waitAtMost } from '../../base/at-most.js';
 import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { LifecycleHandler, Pod } from '../../api/types/core-v1.js';
@@ -103,10 +104,7 @@ export class ContainerKiller {
   private async turn(after: readonly string[], seconds: number): Promise<void> {
     const others = after.flatMap((id) => this.running.get(id) ?? []);
     if (others.length === 0 || seconds <= 0) return;
-    const ended = new AbortController();
-    const late = this.deps.clock.sleep(seconds * 1000, ended.signal).catch(() => undefined);
-    await Promise.race([Promise.all(others), late]);
-    ended.abort();
+    await waitAtMost(this.deps.clock, seconds * 1000, Promise.all(others));
   }
 }
 

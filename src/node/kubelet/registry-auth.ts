@@ -3,6 +3,7 @@
  * the kubelet finds them: an entry is a host, with `*` in its parts, and the beginning of a path; the most specific
  * comes first, and all that match are tried.
  */
+import { matchesWildcard } from '../../base/wildcards.js';
 import type { Secret } from '../../api/types/core-v1.js';
 import { parseReference } from '../images/reference.js';
 
@@ -62,23 +63,7 @@ function matches(pattern: Place, image: Place): boolean {
   const wanted = pattern.host.split('.');
   if (pattern.port !== image.port || parts.length !== wanted.length || !image.path.startsWith(pattern.path))
     return false;
-  return wanted.every((part, index) => glob(part, parts[index] ?? ''));
-}
-
-/**
- * `*` matches any characters of one part, `?` one character. A part of a host name has at most 63 characters, and only
- * the last `*` is ever retried, so the time is linear in the pattern.
- */
-function glob(pattern: string, text: string): boolean {
-  let [at, next] = [0, 0];
-  let star: { next: number; at: number } | undefined;
-  while (at < text.length) {
-    if (pattern[next] === '*') star = { next: ++next, at };
-    else if (pattern[next] === '?' || pattern[next] === text[at]) [at, next] = [at + 1, next + 1];
-    else if (star && text.length <= MAX_LABEL) [at, next] = [++star.at, star.next];
-    else return false;
-  }
-  return /^\**$/.test(pattern.slice(next));
+  return parts.every((part, index) => part.length <= MAX_LABEL && matchesWildcard(wanted[index] ?? '', part, '?'));
 }
 
 const fieldsOf = (value: unknown): Readonly<Record<string, unknown>> =>

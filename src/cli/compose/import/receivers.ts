@@ -2,6 +2,7 @@
  * The pods through which claims get their files. They never start a container. Each lists the claims of services that
  * must share a machine, so the scheduler makes those volumes where the services can run.
  */
+import { poll } from '../../../base/poll.js';
 import { INSPECT_IMAGE } from '../../../api/skein/image-settings.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { Clock } from '../../../base/clock.js';
@@ -75,7 +76,7 @@ export async function startReceivers(
   for (const { pod } of receivers)
     if (!(await client.create(pod)))
       throw new CliError(`an import needs a pod, which you may not create in ${client.namespace}`);
-  for (const deadlineMs = clock.monotonicMs() + timeoutMs; ; await clock.sleep(POLL_MS)) {
+  return poll(clock, POLL_MS, timeoutMs, async (isLate) => {
     await watch.check(plans, (await client.running()).filter(isClaim));
     const pods = await client.pods();
     const live = receivers.map(({ claims, pod: { metadata } }) => {
@@ -89,12 +90,12 @@ export async function startReceivers(
     });
     const late = live.find(({ isReady }) => !isReady);
     if (!late) return live;
-    if (clock.monotonicMs() <= deadlineMs) continue;
+    if (!isLate()) return undefined;
     const event = (await client.warnings()).findLast(
       ({ involvedObject }) => involvedObject.uid === late.pod.metadata.uid,
     );
     throw new CliError(
       printable(`timed out while a machine makes ${late.claims.join(', ')}: ${event?.message ?? 'no reason is known'}`),
     );
-  }
+  });
 }

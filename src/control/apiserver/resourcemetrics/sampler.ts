@@ -2,6 +2,7 @@
  * Queries kubelets for their containers' usage on demand; nothing runs without a request. Results are cached for a
  * while, so that many callers cost no more than one; concurrent callers wait for the same round.
  */
+import { concurrently } from '../../../base/concurrently.js';
 import type { Clock } from '../../../base/clock.js';
 import { sampleOf, usageBetween, type NodeSample, type NodeUsage, type StatsSummary } from './usage.js';
 
@@ -95,14 +96,10 @@ export class UsageSampler {
 
   private async sampleAll(nodes: readonly string[]): Promise<ReadonlyMap<string, NodeSample>> {
     const samples = new Map<string, NodeSample>();
-    const waiting = [...nodes];
-    const worker = async () => {
-      for (let node = waiting.shift(); node !== undefined; node = waiting.shift()) {
-        const sample = await this.sample(node).catch(() => undefined);
-        if (sample !== undefined) samples.set(node, sample);
-      }
-    };
-    await Promise.all(Array.from({ length: Math.min(this.options.concurrency, nodes.length) }, worker));
+    await concurrently(nodes, this.options.concurrency, async (node) => {
+      const sample = await this.sample(node).catch(() => undefined);
+      if (sample !== undefined) samples.set(node, sample);
+    });
     return samples;
   }
 

@@ -4,6 +4,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { finished } from 'node:stream/promises';
+import { waitAtMost } from '../../../base/at-most.js';
 import type { Clock } from '../../../base/clock.js';
 import { killSession } from '../kill-session.js';
 import { OutputQueue } from '../output-queue.js';
@@ -167,7 +168,7 @@ export class Commands {
   private async linger(read: Promise<unknown>): Promise<void> {
     const isRead = read.then(() => true);
     for (let waitedMs = 0; waitedMs < LINGER_MS; waitedMs += LINGER_STEP_MS)
-      if (await Promise.race([isRead, this.clock.sleep(LINGER_STEP_MS)])) return;
+      if (await waitAtMost(this.clock, LINGER_STEP_MS, isRead)) return;
   }
 
   private async closeInput(request: { readonly containerId: string; readonly execId?: string }): Promise<void> {

@@ -1,4 +1,5 @@
 /** Ends a container's program: by its stop signal first, and by SIGKILL after the grace period. */
+import { waitAtMost } from '../../../base/at-most.js';
 import type { Clock } from '../../../base/clock.js';
 import { METHODS, timestampMs, type Timestamp } from './api.js';
 import { unlessGone, type ContainerdClient } from './client.js';
@@ -31,7 +32,7 @@ export class Stopper {
     let isOver = false;
     if (graceSeconds > 0) {
       await this.signal(id, signalNumber(known.facts.container?.stopSignal));
-      isOver = await Promise.race([over, this.clock.sleep(graceSeconds * 1000).then(() => false)]);
+      isOver = (await waitAtMost(this.clock, graceSeconds * 1000, over)) ?? false;
     }
     if (!isOver && !mayKill) return false;
     if (!isOver) await this.signal(id, SIGKILL);

@@ -9,6 +9,7 @@ import { link, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { createServer, type Server, type Socket } from 'node:net';
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
+import { waitAtMost } from '../../../base/at-most.js';
 import type { Clock } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
 import { putProgram } from '../../../platform/host/put-program.js';
@@ -166,7 +167,7 @@ export class GatedStart {
       if (!(await isAlive(pid))) {
         throw new RuntimeError('ERR_RUN_CONTAINER', 'the container exited before its command started');
       }
-      await Promise.race([this.arrived.promise, this.clock.sleep(LOOK_MS)]);
+      await waitAtMost(this.clock, LOOK_MS, this.arrived.promise);
     }
   }
 }

@@ -2,6 +2,7 @@
  * Caches inspections by container id. Each is valid while the listed state stays the same and no event reports another.
  * The engine reports that a container died before its list shows it (an inspection waits for that), hence the events.
  */
+import { concurrently } from '../../../base/concurrently.js';
 import type { DockerEngine } from './engine.js';
 import { STATES, type InspectedContainer, type ListedContainer } from './observation.js';
 import { SIGKILL_EXIT, wasOomKilled } from '../oom.js';
@@ -124,14 +125,9 @@ export class InspectionCache {
 
   private async all(items: readonly { id: string; status?: string }[]): Promise<InspectedContainer[]> {
     const results: (InspectedContainer | undefined)[] = Array.from({ length: items.length });
-    let next = 0;
-    const worker = async () => {
-      for (let index = next++; index < items.length; index = next++) {
-        const item = items[index];
-        if (item) results[index] = await this.current(item.id, item.status);
-      }
-    };
-    await Promise.all(Array.from({ length: Math.min(PARALLEL, items.length) }, worker));
+    await concurrently([...items.entries()], PARALLEL, async ([index, { id, status }]) => {
+      results[index] = await this.current(id, status);
+    });
     return results.filter((seen) => seen !== undefined);
   }
 

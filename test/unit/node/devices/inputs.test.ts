@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { matchesWildcard } from '../../../../src/base/wildcards.js';
 import { MAX_CDI_BYTES, parseCdiFile } from '../../../../src/node/devices/cdi-file.js';
 import { CdiRegistry } from '../../../../src/node/devices/cdi-registry.js';
-import { matchesWildcard, parseOffer } from '../../../../src/node/devices/offers.js';
+import { parseOffer } from '../../../../src/node/devices/offers.js';
 import { engineDevices } from '../../../../src/node/runtime/docker/devices.js';
 import { PLAIN_ENGINE } from '../../../../src/node/runtime/docker/features.js';
 

@@ -1,5 +1,6 @@
 /** Downloads images into containerd's content store. What is there already is not requested again. */
 import { setMaxListeners } from 'node:events';
+import { concurrently } from '../../../../base/concurrently.js';
 import type { Clock } from '../../../../base/clock.js';
 import type { Descriptor } from '../api.js';
 import { isNotFound } from '../client.js';
@@ -54,12 +55,9 @@ export class Downloader {
       const image = await this.resolve(registry, reference, lease);
       const { config, layers } = image.manifest;
       const todo = [...new Map([config, ...layers].map((blob) => [blob.digest, blob])).values()];
-      const work = async (): Promise<void> => {
-        for (let blob = todo.shift(); blob && !signal.aborted; blob = todo.shift()) {
-          await this.fetchBlob(registry, reference, blob, lease);
-        }
-      };
-      await Promise.all(Array.from({ length: PARALLEL }, work));
+      await concurrently(todo, PARALLEL, async (blob) => {
+        if (!signal.aborted) await this.fetchBlob(registry, reference, blob, lease);
+      });
       return image;
     } finally {
       abort.abort();
