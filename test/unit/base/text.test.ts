@@ -15,21 +15,18 @@ const ENCODERS: Readonly<Record<string, (text: string) => Buffer>> = {
   'UTF-8': (text) => Buffer.from(text),
   'UTF-16LE': (text) => Buffer.from(text, 'utf16le'),
   'UTF-16BE': utf16be,
-  'UTF-32LE': (text) => utf32(text, true),
-  'UTF-32BE': (text) => utf32(text, false),
 };
 const texts = fc.string({ unit: fc.constantFrom(...Array.from('a: #"\r\n\t\u0085é漢😀\u2028\ufeff')) });
 const LINE_ENDS = { Unix: '\n', Windows: '\r\n', 'old Macs': '\r' };
 
 describe('text from users', () => {
   for (const [name, encode] of Object.entries(ENCODERS)) {
-    it(`is read from ${name}, with a byte-order mark and without`, () => {
+    it(`is read from ${name} with a byte-order mark`, () => {
       fuzz(texts, (text) => {
-        // Without a mark the first character tells, which is ASCII in all that is read here.
         const wanted = `a: ${text}`;
         const normal = wanted.replaceAll(/\r\n?/g, '\n');
         assert.equal(decodeText(encode(`\ufeff${wanted}`)), normal);
-        assert.equal(decodeText(encode(wanted)), normal);
+        assert.equal(decodeText(Buffer.from(wanted)), normal);
       });
     });
   }
@@ -47,7 +44,9 @@ describe('text from users', () => {
       message: 'line 2 has the byte 0xe9, which is not valid UTF-8: save the text as UTF-8',
     });
     assert.throws(() => decodeText(Buffer.from([0xff, 0xfe, 0x61])), /it is not valid UTF-16LE/);
-    assert.throws(() => decodeText(Buffer.from([0xff, 0xfe, 0, 0, 0x61])), /it is not valid UTF-32LE/);
+    const wide = [true, false].flatMap((order) => [utf32('a: 1', order), utf32('\ufeffa: 1', order)]);
+    for (const bytes of [...wide, utf16be('a: 1'), Buffer.from('a: 1', 'utf16le')])
+      assert.throws(() => decodeText(bytes), /save the text as UTF-8/);
   });
 
   it('is any bytes, without another failure', () => {
