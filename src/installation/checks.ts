@@ -10,9 +10,11 @@ import {
   versionProblem,
   type VersionedProgram,
 } from '../platform/host/program-versions.js';
+import { kernelVersions } from '../platform/host/kernel-versions.js';
 import { kernelHasWireguard } from '../node/network/wireguard/device.js';
 import { DOCKER_SNAP_PROBLEM } from './docker-snap.js';
 import { iptablesProblem, modulesPackage } from './iptables-support.js';
+import { judgeKernel } from './kernel.js';
 import { installCommand, onEnterpriseLinux, type Distribution } from './packages.js';
 import { wireguardProblem } from './wireguard-trial.js';
 
@@ -43,6 +45,7 @@ export interface MachineFacts extends Distribution {
   readonly hasSystemd: boolean;
   readonly hasNetwork: boolean;
   readonly hasMemoryCgroup: boolean;
+  readonly kernel: string;
   /** Why the kernel refuses iptables rules, and the RHEL family's package of its modules. */
   readonly iptables?: { readonly problem: string; readonly modulesPackage: string } | undefined;
   /** Firewalls of the distribution that are on. */
@@ -167,6 +170,7 @@ function judgeForPods(facts: MachineFacts, engine: EngineFacts): Finding[] {
     ...judgeIptables(facts),
     judgeEngine(facts, engine),
     facts.hasMemoryCgroup ? { level: 'ok', text: 'the memory cgroup is enabled' } : NO_MEMORY_CGROUP,
+    judgeKernel(facts.kernel),
     ...Object.entries(USEFUL)
       .filter(([name]) => missing.includes(name))
       .map(([name, useful]) => ({
@@ -314,6 +318,7 @@ export async function readMachine(
     isEnterpriseLinux: await onEnterpriseLinux(),
     iptables: problem === undefined ? undefined : { problem, modulesPackage: modulesPackage() },
     hasMemoryCgroup: await hasMemoryCgroup(),
+    kernel: kernelVersions(),
     firewalls: [...(ufwOn ? ['ufw'] : []), ...(firewalld === true ? ['firewalld'] : [])],
     networkd: networkd === true ? 'on' : 'off',
   };

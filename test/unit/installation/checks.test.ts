@@ -38,6 +38,7 @@ describe('what a machine lacks', () => {
     packageManager: 'apt-get',
     isEnterpriseLinux: false,
     hasMemoryCgroup: true,
+    kernel: '6.12.48+deb13-amd64',
     firewalls: [],
     networkd: 'off',
   };
@@ -166,6 +167,15 @@ describe('what a machine lacks', () => {
       problems({ ...fit, wireguardProblem: 'denied' })[0]?.text ?? '',
       /^WireGuard cannot be set up.*denied/,
     );
+  });
+
+  it('is a kernel that is too old for busy databases, by its true patch level', () => {
+    const textsOf = (kernel: string) => problems({ ...fit, kernel }).map(({ text }) => text);
+    assert.deepEqual(textsOf('6.8.0-50-generic #51-Ubuntu SMP Ubuntu 6.8.0-50.51-generic 6.8.12'), []);
+    assert.deepEqual(textsOf('6.1.0-28-amd64 #1 SMP Debian 6.1.119-1'), [
+      "with the kernel 6.1.0-28-amd64, a large upload can hold up a database's commits",
+    ]);
+    assert.match(textsOf('5.15.0-130-generic').join(), /points only before updates, and a large upload/);
   });
 
   it('is the memory cgroup on Raspberry Pi OS', async () => {

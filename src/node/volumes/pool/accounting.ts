@@ -6,11 +6,10 @@
  * it. The threshold lasts until the file system is unmounted, and a pause until any agent next opens the pool.
  */
 import { writeFile } from 'node:fs/promises';
-import { release, version } from 'node:os';
+import { kernelVersions } from '../../../platform/host/kernel-versions.js';
 import { fallBackOn } from '../../../base/expected-errors.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Command } from '../../../platform/host/command.js';
-import { readKernelFile } from '../../../platform/host/disk-progress.js';
 import { firstState, mayPauseOn, nextState, type AccountingState } from './accounting-plan.js';
 import type { BtrfsCounters } from './btrfs-counters.js';
 
@@ -38,8 +37,7 @@ export class Accounting {
   /** @param isOwn nobody else keeps data, and perhaps quotas, in this file system. */
   static async open(deps: AccountingDeps, counters: Counters, isOwn: boolean): Promise<Accounting> {
     const accounting = new Accounting(deps, counters);
-    const versions = [release(), version(), readKernelFile('/proc/version_signature')].join(' ');
-    accounting.mayPause = (await accounting.setThreshold(DEEPEST_LEVEL)) && isOwn && mayPauseOn(versions);
+    accounting.mayPause = (await accounting.setThreshold(DEEPEST_LEVEL)) && isOwn && mayPauseOn(kernelVersions());
     return accounting;
   }
 
