@@ -1,6 +1,6 @@
 /*
  * Creates files in one directory, as the steps on standard input say. The agent parses the archive; see
- * src/node/volumes/archives/unpacker.ts for the steps.
+ * src/volumes/archives/unpacker.ts for the steps.
  *
  *   unpacker DIRECTORY
  *

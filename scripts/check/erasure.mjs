@@ -2,7 +2,7 @@
 // the reason why no data is lost. A new one fails the check until it goes through the trash or is added.
 import { readFileSync } from 'node:fs';
 
-const TRASH = 'src/node/volumes/trash/';
+const TRASH = 'src/volumes/trash/';
 
 const ERASING = [
   /\bpool\.remove\(/,
@@ -13,20 +13,20 @@ const ERASING = [
 
 /** By file: the number of such calls, and what they erase. */
 const ALLOWED = {
-  'src/node/volumes/pool/btrfs-pool.ts': [5, 'what a crash left half made or half erased, and `remove` itself'],
-  'src/node/volumes/pool/directory-pool.ts': [1, '`remove` itself'],
-  'src/node/volumes/pool/machine-pool.ts': [2, 'what the trash had begun to erase'],
-  'src/node/volumes/pool/scrub-disk.ts': [1, 'a temporary snapshot'],
-  'src/node/volumes/local/provisioner.ts': [1, 'a volume without files and without a PersistentVolume'],
-  'src/node/volumes/replicated/replica-disk.ts': [2, 'data that a snapshot on this node or the trash also has'],
-  'src/node/volumes/replicated/replicated-volumes.ts': [2, 'temporary snapshots, and older ones of data in the trash'],
-  'src/node/volumes/replicated/archive-data.ts': [2, 'temporary snapshots'],
-  'src/node/volumes/points/pool-point-disk.ts': [3, 'temporary snapshots, and points, which are never the only data'],
-  'src/node/volumes/snapshots/held-instants.ts': [1, 'temporary snapshots'],
-  'src/node/volumes/snapshots/user-snapshots.ts': [2, 'temporary snapshots, and older ones of data in the trash'],
-  'src/node/volumes/replicated/snapshots.ts': [1, 'incomplete transfers, and snapshots that newer ones continue'],
-  'src/node/volumes/replicated/outgoing-clones.ts': [1, 'temporary snapshots'],
-  'src/node/volumes/subvolumes/subvolumes.ts': [1, '`erase` itself'],
+  'src/volumes/pool/btrfs-pool.ts': [5, 'what a crash left half made or half erased, and `remove` itself'],
+  'src/volumes/pool/directory-pool.ts': [1, '`remove` itself'],
+  'src/volumes/pool/machine-pool.ts': [2, 'what the trash had begun to erase'],
+  'src/volumes/pool/scrub-disk.ts': [1, 'a temporary snapshot'],
+  'src/volumes/local/provisioner.ts': [1, 'a volume without files and without a PersistentVolume'],
+  'src/volumes/replicated/replica-disk.ts': [2, 'data that a snapshot on this node or the trash also has'],
+  'src/volumes/replicated/replicated-volumes.ts': [2, 'temporary snapshots, and older ones of data in the trash'],
+  'src/volumes/replicated/archive-data.ts': [2, 'temporary snapshots'],
+  'src/volumes/points/pool-point-disk.ts': [3, 'temporary snapshots, and points, which are never the only data'],
+  'src/volumes/snapshots/held-instants.ts': [1, 'temporary snapshots'],
+  'src/volumes/snapshots/user-snapshots.ts': [2, 'temporary snapshots, and older ones of data in the trash'],
+  'src/volumes/replicated/snapshots.ts': [1, 'incomplete transfers, and snapshots that newer ones continue'],
+  'src/volumes/replicated/outgoing-clones.ts': [1, 'temporary snapshots'],
+  'src/volumes/subvolumes/subvolumes.ts': [1, '`erase` itself'],
   'src/features/federation/volumes/copy-store.ts': [1, 'incomplete transfers, and snapshots that newer ones continue'],
   'src/installation/data-directory.ts': [1, 'the whole data directory, which an administrator has confirmed'],
 };

@@ -1,6 +1,6 @@
 // Code that keeps data discards no error unseen: a failed read must not pass for a missing file. A handler names the codes
 // that it expects (src/base/expected-errors.ts) or logs. Otherwise the line before or after says `// error-exempt: <why>`.
-const FOLDERS = ['src/store/', 'src/node/volumes/', 'src/features/backups/'];
+const FOLDERS = ['src/store/', 'src/volumes/', 'src/features/backups/'];
 
 /** Handlers that do not take the error: of `try`, of `catch`, and the second one of `then`. */
 const BLIND = /\bcatch\s*\{|(?:\.catch\(|\.then\(\s*\([^()]*\) => [^\n]*,)\s*(?:async )?\((?:_\w*(?:: \w+)?)?\) =>/g;

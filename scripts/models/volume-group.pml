@@ -1,6 +1,6 @@
 /*
  * One owner record for a group of volumes (ADR 74; recordNameOf in src/api/storage/lease-notes.ts, and group-writer.ts in
- * src/node/volumes/replicated). volume-lease.pml checks a single Lease, which a settled group is. This model checks how
+ * src/volumes/replicated). volume-lease.pml checks a single Lease, which a settled group is. This model checks how
  * groups merge, split and lose a member.
  *
  * One pod has the volumes in the bit set PART, which includes the first, and another pod has the rest. A node merges their

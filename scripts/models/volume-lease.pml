@@ -1,5 +1,5 @@
 /*
- * The Lease of a replicated volume (ADR 48; lease-plan.ts, held-lease.ts and local-replica.ts in src/node/volumes/replicated).
+ * The Lease of a replicated volume (ADR 48; lease-plan.ts, held-lease.ts and local-replica.ts in src/volumes/replicated).
  * The store is assumed to give compare-and-set. The model has two halves, which are checked separately to keep them small.
  *
  * WRITERS has time, delayed and lost requests, reboots, a clone and the two-peer rule. It asserts that there is one writer, and

@@ -15,13 +15,13 @@ import { PrometheusMetrics } from '../platform/observability/metrics.js';
 import { HealthSlis } from '../control/apiserver/http/health-slis.js';
 import type { NodeSettings } from './node-settings.js';
 import type { Kubelet } from '../node/kubelet/kubelet.js';
-import type { NodeVolumes } from '../node/volumes/node-volumes.js';
+import type { NodeVolumes } from '../volumes/node-volumes.js';
 import { machineSpec } from '../node/kubelet/server/machine-spec.js';
 import { cachedInventory } from '../platform/host/inventory.js';
 import type { NodeHandlers } from '../client/node-calls/calls.js';
 import { methodServer } from '../client/node-calls/server.js';
 import type { NodeDisk } from '../api/node-calls/method.js';
-import { poolMountIn } from '../node/volumes/pool/machine-pool.js';
+import { poolMountIn } from '../volumes/pool/machine-pool.js';
 import { diskProgress } from '../platform/host/disk-progress.js';
 import { dnsIp } from '../api/service-addresses.js';
 

@@ -1,5 +1,5 @@
 /** The settings about the machine and the cluster that a node's components receive. */
-import type { MajorityView } from '../node/volumes/replicated/liveness.js';
+import type { MajorityView } from '../volumes/replicated/liveness.js';
 import type { KernelEvents } from '../node/network/kernel-events.js';
 import type { PathMesh } from '../node/network/paths/mesh.js';
 import type { Certificates } from '../security/identity/certificates.js';

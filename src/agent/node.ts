@@ -36,7 +36,7 @@ import { killFencedWriters } from '../platform/host/writer-guard.js';
 import { ProcessLimits } from '../node/runtime/process-limits.js';
 import { ScopeMemory } from '../node/runtime/scope-memory.js';
 import { measuredRuntime } from '../node/runtime/measured-runtime.js';
-import { createNodeVolumes } from '../node/volumes/node-volumes.js';
+import { createNodeVolumes } from '../volumes/node-volumes.js';
 import { EventEmitter } from 'node:events';
 import type { NodeSettings } from './node-settings.js';
 import { createNodeNetworking, type NodeNetworking } from './node-networking.js';

@@ -10,7 +10,7 @@ import { NodeDevices } from '../node/devices/node-devices.js';
 import { parseOffer } from '../node/devices/offers.js';
 import { CDI_DIRECTORIES } from '../node/devices/settings.js';
 import { HttpPeerImages, peerLabel } from '../node/images/peer-images.js';
-import { kubeletViewOf } from '../node/volumes/mounts/kubelet-view.js';
+import { kubeletViewOf } from '../volumes/mounts/kubelet-view.js';
 import { EndpointDrain } from '../node/kubelet/endpoint-drain.js';
 import type { MachineFacts } from '../platform/host/machine-facts.js';
 import { capacityOptionsOf } from '../node/kubelet/node-capacity.js';
@@ -22,7 +22,7 @@ import { createKubelet, type NodeDeps } from '../node/kubelet/node-kubelet.js';
 import { runsPods } from './config-values.js';
 import type { NodeSettings } from './node-settings.js';
 import { type NodeNetworking } from './node-networking.js';
-import type { NodeVolumes } from '../node/volumes/node-volumes.js';
+import type { NodeVolumes } from '../volumes/node-volumes.js';
 import { dnsIp } from '../api/service-addresses.js';
 
 export interface PodManagementParts {

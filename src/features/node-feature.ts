@@ -6,8 +6,8 @@ import type { NodeMemory } from '../node/kubelet/eviction/node-memory.js';
 import type { Kubelet } from '../node/kubelet/kubelet.js';
 import type { NodeDeps } from '../node/kubelet/node-kubelet.js';
 import type { Runtime } from '../node/runtime/runtime.js';
-import type { ClaimMounter } from '../node/volumes/claims/claim-volumes.js';
-import type { NodeVolumes } from '../node/volumes/node-volumes.js';
+import type { ClaimMounter } from '../volumes/claims/claim-volumes.js';
+import type { NodeVolumes } from '../volumes/node-volumes.js';
 
 /** What the kubelet is given. A feature may wrap either, and so decide whether a container starts. */
 export interface KubeletInputs {

@@ -3,9 +3,9 @@ import { lstat, readdir, realpath, rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runOrThrow, type Command } from '../platform/host/command.js';
 import { mountPoints } from '../platform/host/mounts.js';
-import { restoreQuotas } from '../node/volumes/pool/btrfs-quotas.js';
-import { signaturesOf } from '../node/volumes/pool/pool-disk.js';
-import { OUTGOING } from '../node/volumes/replicated/outgoing-clones.js';
+import { restoreQuotas } from '../volumes/pool/btrfs-quotas.js';
+import { signaturesOf } from '../volumes/pool/pool-disk.js';
+import { OUTGOING } from '../volumes/replicated/outgoing-clones.js';
 
 /** Where a data directory on btrfs has subvolumes that can only be read, which go by btrfs' own command alone. */
 const SUBVOLUMES = ['snapshots', 'copies', 'volumes'].map((name) => join('volumes/btrfs', name));

@@ -1,5 +1,5 @@
 /** What the kernel's version costs the databases in a pool. Pure. */
-import { mayPauseOn } from '../node/volumes/pool/accounting-plan.js';
+import { mayPauseOn } from '../volumes/pool/accounting-plan.js';
 
 /** `versions` is what `kernelVersions` returns. */
 export function judgeKernel(versions: string) {

@@ -5,7 +5,7 @@ import { networkInterfaces } from 'node:os';
 import type { Command } from '../platform/host/command.js';
 import { ORIGINAL_STATE, COMMAND } from './layout.js';
 import { POD_RULE_PRIORITY, ROUTE_PROTOCOL } from '../node/network/model.js';
-import { isViewMount } from '../node/volumes/mounts/kubelet-view.js';
+import { isViewMount } from '../volumes/mounts/kubelet-view.js';
 import { KUBELET_DIR, type OriginalState, type Footprint } from './footprint.js';
 
 /** What the agent's network and proxy set, and was otherwise before. */

@@ -17,8 +17,8 @@ import { readOriginalState, readFootprint } from './observe.js';
 import { planNetworkRemoval, planServiceRemoval, PROGRAM_REMOVAL } from './footprint.js';
 import { stopAgentsOf } from './running-agent.js';
 import { nodeOf } from '../security/ca/has-identity.js';
-import { Ganesha } from '../node/volumes/nfs/ganesha.js';
-import { exportedVolumes, exportsDirectory } from '../node/volumes/replicated/volume-users.js';
+import { Ganesha } from '../volumes/nfs/ganesha.js';
+import { exportedVolumes, exportsDirectory } from '../volumes/replicated/volume-users.js';
 
 export interface RemovalDeps {
   readonly clock: Clock;

@@ -12,7 +12,7 @@ import { commandLine, MAIN } from './harness/program.js';
 import { giveHarmlessCommands, nodesAreClean, skein, withInit } from './harness/reboots.js';
 import { loudlySkipped, note } from './harness/report.js';
 import { eventually } from '../support/eventually.js';
-import { loopbackAddressOf, SERVER_PORT, TUNNEL_PORT } from '../../src/node/volumes/nfs/plan.js';
+import { loopbackAddressOf, SERVER_PORT, TUNNEL_PORT } from '../../src/volumes/nfs/plan.js';
 
 const CLAIM = '/api/v1/namespaces/default/persistentvolumeclaims/data-database-0';
 const POD = '/api/v1/namespaces/default/pods/database-0';

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Database } from '../chaos/database.js';
 import { rowsFile } from '../chaos/rows-file.js';
 import { unmountBelow } from '../../src/platform/host/mounts.js';
-import { VOLUME_TAKEOVER_MS } from '../../src/node/volumes/replicated/lease-plan.js';
+import { VOLUME_TAKEOVER_MS } from '../../src/volumes/replicated/lease-plan.js';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { must } from '../e2e/harness/command.js';
 import { eventually } from '../support/eventually.js';

@@ -3,7 +3,7 @@
  * the tests named "in time" in its step `timing`, and the others in `volumes`.
  */
 import assert from 'node:assert/strict';
-import { leastOf } from '../../src/node/volumes/replicated/lease-plan.js';
+import { leastOf } from '../../src/volumes/replicated/lease-plan.js';
 import { postgres } from '../chaos/postgres.js';
 import type { Json } from '../e2e/harness/api.js';
 import { useCluster } from '../e2e/harness/cluster.js';

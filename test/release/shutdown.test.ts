@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readdir } from 'node:fs/promises';
 import { Agent as Connections, get } from 'node:http';
 import type { Lease } from '../../src/api/types/coordination-v1.js';
-import { leastOf } from '../../src/node/volumes/replicated/lease-plan.js';
+import { leastOf } from '../../src/volumes/replicated/lease-plan.js';
 import type { Json } from '../e2e/harness/api.js';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { eventually } from '../support/eventually.js';

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { VOLUME_FENCE_MS } from '../../src/node/volumes/replicated/lease-plan.js';
+import { VOLUME_FENCE_MS } from '../../src/volumes/replicated/lease-plan.js';
 import { pidsCgroupOf } from '../../src/node/runtime/process-limits.js';
 import type { Api } from '../e2e/harness/api.js';
 import { useCluster } from '../e2e/harness/cluster.js';

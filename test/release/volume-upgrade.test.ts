@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { linksOf } from '../../src/api/storage/lease-notes.js';
-import { isQuiet } from '../../src/node/volumes/replicated/lease-plan.js';
+import { isQuiet } from '../../src/volumes/replicated/lease-plan.js';
 import { postgres } from '../chaos/postgres.js';
 import type { Json } from '../e2e/harness/api.js';
 import { useCluster } from '../e2e/harness/cluster.js';

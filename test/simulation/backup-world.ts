@@ -23,8 +23,8 @@ import {
 import { ANNOTATION, COPIES, SKEIN_DRIVER, writeLeaseName } from '../../src/api/storage/claims.js';
 import type { Lease } from '../../src/api/types/coordination-v1.js';
 import type { BackupActions, OpenTarget, VolumeJob } from '../../src/features/backups/controllers/actions.js';
-import { copyToSave } from '../../src/node/volumes/archives/final-copy.js';
-import { FINAL_SNAPSHOT, LAST_HOLDER } from '../../src/node/volumes/replicated/lease-plan.js';
+import { copyToSave } from '../../src/volumes/archives/final-copy.js';
+import { FINAL_SNAPSHOT, LAST_HOLDER } from '../../src/volumes/replicated/lease-plan.js';
 import type { Harness } from '../unit/control/controllers/harness.js';
 
 /** What is true of a claim, whatever the controllers make of the objects. */

@@ -1,6 +1,6 @@
 /** Clusters across sites: no full mesh, long links, lost packets. */
 import assert from 'node:assert/strict';
-import { VOLUME_RENEW_MS, VOLUME_FENCE_MS } from '../../src/node/volumes/replicated/lease-plan.js';
+import { VOLUME_RENEW_MS, VOLUME_FENCE_MS } from '../../src/volumes/replicated/lease-plan.js';
 import type { SimPeer } from '../simulator/sim-cluster.js';
 import { configMap, requestOf } from './clients.js';
 import { Stage } from './stage.js';

@@ -1,6 +1,6 @@
 /** A user who takes points and rewinds beside the faults of a history, and the invariants of points. */
 import { lastHolderOf } from '../../src/api/storage/current-copies.js';
-import { newestOf, numberText } from '../../src/node/volumes/replicated/snapshot-number.js';
+import { newestOf, numberText } from '../../src/volumes/replicated/snapshot-number.js';
 import { includes, type Content } from '../simulator/sim-snapshot-disk.js';
 import { SIM_VOLUME, type VolumeMachine } from '../simulator/sim-volume-machine.js';
 import type { World } from './volume-world.js';

@@ -4,7 +4,7 @@ import { LEASES, NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
 import { COPIES, nodesOfVolume } from '../../src/api/storage/claims.js';
 import { FOLLOWERS, GIVE_UP, LINKS, linksOf } from '../../src/api/storage/lease-notes.js';
 import { failoverText, pendingFailovers } from '../../src/api/storage/pending-failovers.js';
-import { groupAt } from '../../src/node/volumes/replicated/groups.js';
+import { groupAt } from '../../src/volumes/replicated/groups.js';
 import {
   LEASE_NAMESPACE,
   leaseNameOf,
@@ -12,7 +12,7 @@ import {
   QUIET,
   stateOf,
   termOf,
-} from '../../src/node/volumes/replicated/lease-plan.js';
+} from '../../src/volumes/replicated/lease-plan.js';
 import { DiskImage, includes, written, type Content } from '../simulator/sim-snapshot-disk.js';
 import type { VolumeMachine } from '../simulator/sim-volume-machine.js';
 import { World } from './volume-world.js';

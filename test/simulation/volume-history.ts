@@ -2,8 +2,8 @@
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
 import { nodesOfVolume } from '../../src/api/storage/claims.js';
 import { lastHolderOf } from '../../src/api/storage/current-copies.js';
-import { groupAt, leaseIn } from '../../src/node/volumes/replicated/groups.js';
-import { isUnfenced, LEASE_NAMESPACE, leaseNameOf, LINEAGE } from '../../src/node/volumes/replicated/lease-plan.js';
+import { groupAt, leaseIn } from '../../src/volumes/replicated/groups.js';
+import { isUnfenced, LEASE_NAMESPACE, leaseNameOf, LINEAGE } from '../../src/volumes/replicated/lease-plan.js';
 import { GIVE_UP, LINKS } from '../../src/api/storage/lease-notes.js';
 import { DiskImage } from '../simulator/sim-snapshot-disk.js';
 import { SIM_VOLUME, VolumeMachine } from '../simulator/sim-volume-machine.js';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
 import { nodesOfVolume } from '../../src/api/storage/claims.js';
-import { REPLACE_MS } from '../../src/node/volumes/replicated/copy-plan.js';
-import { lastHolderOf, LEASE_NAMESPACE, leaseNameOf } from '../../src/node/volumes/replicated/lease-plan.js';
+import { REPLACE_MS } from '../../src/volumes/replicated/copy-plan.js';
+import { lastHolderOf, LEASE_NAMESPACE, leaseNameOf } from '../../src/volumes/replicated/lease-plan.js';
 import { GIVE_UP } from '../../src/api/storage/lease-notes.js';
 import { DiskImage, type Content } from '../simulator/sim-snapshot-disk.js';
 import type { VolumeMachine } from '../simulator/sim-volume-machine.js';

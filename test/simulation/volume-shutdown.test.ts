@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { formatMaintenance, MAINTENANCE } from '../../src/api/skein/maintenance.js';
 import { NODES } from '../../src/api/resource.js';
-import { lastHolderOf, leastOf } from '../../src/node/volumes/replicated/lease-plan.js';
+import { lastHolderOf, leastOf } from '../../src/volumes/replicated/lease-plan.js';
 import type { VolumeMachine } from '../simulator/sim-volume-machine.js';
 import { historyCount } from '../support/history-count.js';
 import { World } from './volume-world.js';

@@ -26,8 +26,8 @@ import {
   stateOf,
   VOLUME_RENEW_MS,
   volumeOfLease,
-} from '../../src/node/volumes/replicated/lease-plan.js';
-import type { SnapshotNumber } from '../../src/node/volumes/replicated/snapshot-number.js';
+} from '../../src/volumes/replicated/lease-plan.js';
+import type { SnapshotNumber } from '../../src/volumes/replicated/snapshot-number.js';
 import { MemoryClient } from '../simulator/memory-client.js';
 import { SimClock } from '../simulator/sim-clock.js';
 import { DiskImage, includes, written, type Content } from '../simulator/sim-snapshot-disk.js';

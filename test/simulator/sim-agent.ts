@@ -21,8 +21,8 @@ import { UsageSampler, type KubeletReader } from '../../src/control/apiserver/re
 import type { StatsSummary } from '../../src/control/apiserver/resourcemetrics/usage.js';
 import { combineFeatures, type Feature } from '../../src/features/feature.js';
 import type { Runtime } from '../../src/node/runtime/runtime.js';
-import type { TrashKeeper } from '../../src/node/volumes/trash/keeper.js';
-import { DAY_MS } from '../../src/node/volumes/trash/trash.js';
+import type { TrashKeeper } from '../../src/volumes/trash/keeper.js';
+import { DAY_MS } from '../../src/volumes/trash/trash.js';
 import { diskProbe } from '../../src/platform/host/disk-probe.js';
 import { Membership } from '../../src/p2p/membership.js';
 import type { PeerId } from '../../src/p2p/transport.js';

@@ -1,6 +1,6 @@
 /** The checks of a simulated pool. As on a real one, damage is unknown until a scrub or a verification meets it. */
 import type { Cancel, Clock } from '../../src/base/clock.js';
-import type { Integrity, Part, PoolIntegrity } from '../../src/node/volumes/pool/integrity.js';
+import type { Integrity, Part, PoolIntegrity } from '../../src/volumes/pool/integrity.js';
 
 export class SimIntegrity implements PoolIntegrity {
   /** While this is set, checks fail with it. */

@@ -7,9 +7,9 @@ import type { Service } from '../../src/base/lifecycle.js';
 import { createEventRecorder } from '../../src/client/event-recorder.js';
 import { Informer } from '../../src/client/informer.js';
 import type { Runtime } from '../../src/node/runtime/runtime.js';
-import { ClaimVolumes } from '../../src/node/volumes/claims/claim-volumes.js';
-import { localProvisioner } from '../../src/node/volumes/local/provisioner.js';
-import { TrashKeeper } from '../../src/node/volumes/trash/keeper.js';
+import { ClaimVolumes } from '../../src/volumes/claims/claim-volumes.js';
+import { localProvisioner } from '../../src/volumes/local/provisioner.js';
+import { TrashKeeper } from '../../src/volumes/trash/keeper.js';
 import type { SimMachine } from './sim-machine.js';
 import { onClock, runtimeOn, SimFiles } from './sim-runtime.js';
 

@@ -1,7 +1,7 @@
 /** The points of a simulated pool. A rewind is one more write, as it is to replication. */
-import type { PointDisk } from '../../src/node/volumes/points/point-disk.js';
-import { nameOf } from '../../src/node/volumes/points/point.js';
-import { newestOf, numberText } from '../../src/node/volumes/replicated/snapshot-number.js';
+import type { PointDisk } from '../../src/volumes/points/point-disk.js';
+import { nameOf } from '../../src/volumes/points/point.js';
+import { newestOf, numberText } from '../../src/volumes/replicated/snapshot-number.js';
 import { readStream, streamOf, written, type Content, type DiskImage } from './sim-snapshot-disk.js';
 
 export interface SimPointDeps {

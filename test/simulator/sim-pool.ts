@@ -1,10 +1,5 @@
 /** A machine's volumes in memory. They outlive the agent's process; a disk may be full, or fail. */
-import {
-  checkVolumeName,
-  PoolError,
-  type VolumePool,
-  type VolumeUse,
-} from '../../src/node/volumes/pool/volume-pool.js';
+import { checkVolumeName, PoolError, type VolumePool, type VolumeUse } from '../../src/volumes/pool/volume-pool.js';
 
 /** Where the volumes appear to be on a simulated machine. */
 export const VOLUMES_PATH = '/volumes/';

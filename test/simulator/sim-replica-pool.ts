@@ -1,5 +1,5 @@
 /** The simulated disks of several volumes as one pool, which can hang or be unreadable. */
-import type { ReplicaDisk, SnapshotStore } from '../../src/node/volumes/replicated/replica-disk.js';
+import type { ReplicaDisk, SnapshotStore } from '../../src/volumes/replicated/replica-disk.js';
 import { FREE_BYTES, type SimSnapshotDisk } from './sim-snapshot-disk.js';
 
 export interface SimPoolDeps {

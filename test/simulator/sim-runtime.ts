@@ -7,15 +7,10 @@ import type { Clock } from '../../src/base/clock.js';
 import type { Stored } from '../../src/api/object.js';
 import type { Pod } from '../../src/api/types/core-v1.js';
 import type { Runtime, RuntimeEvent } from '../../src/node/runtime/runtime.js';
-import type { DownwardFacts } from '../../src/node/volumes/mounts/downward.js';
-import { payloadOf } from '../../src/node/volumes/mounts/payloads.js';
-import type {
-  MountedVolume,
-  PodFiles,
-  PodVolumesDeps,
-  SubPathMount,
-} from '../../src/node/volumes/mounts/pod-volumes.js';
-import { VolumeError } from '../../src/node/volumes/volume-error.js';
+import type { DownwardFacts } from '../../src/volumes/mounts/downward.js';
+import { payloadOf } from '../../src/volumes/mounts/payloads.js';
+import type { MountedVolume, PodFiles, PodVolumesDeps, SubPathMount } from '../../src/volumes/mounts/pod-volumes.js';
+import { VolumeError } from '../../src/volumes/volume-error.js';
 
 /** The runtime behind the clock of one process. Streams (logs, exec) are handed through as they are. */
 export const runtimeOn = (runtime: Runtime, clock: Clock): Runtime => onClock(runtime, clock);

@@ -3,12 +3,12 @@
  * agent's clock, so an agent can die between any two. What the real pool syncs is durable at once.
  */
 import { Readable } from 'node:stream';
-import type { Point } from '../../src/node/volumes/points/point.js';
-import { PoolError } from '../../src/node/volumes/pool/volume-pool.js';
-import type { Lineage } from '../../src/node/volumes/replicated/lineage.js';
-import type { Receipt } from '../../src/node/volumes/replicated/receipts.js';
-import type { Pin, ReplicaDisk, SnapshotStore } from '../../src/node/volumes/replicated/replica-disk.js';
-import { compareNumbers, numberText, type SnapshotNumber } from '../../src/node/volumes/replicated/snapshot-number.js';
+import type { Point } from '../../src/volumes/points/point.js';
+import { PoolError } from '../../src/volumes/pool/volume-pool.js';
+import type { Lineage } from '../../src/volumes/replicated/lineage.js';
+import type { Receipt } from '../../src/volumes/replicated/receipts.js';
+import type { Pin, ReplicaDisk, SnapshotStore } from '../../src/volumes/replicated/replica-disk.js';
+import { compareNumbers, numberText, type SnapshotNumber } from '../../src/volumes/replicated/snapshot-number.js';
 
 /** The files of a volume, as the last of the writes that made them. */
 export interface Content {

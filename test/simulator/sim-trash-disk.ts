@@ -1,7 +1,7 @@
 /** The trash of a {@link SimPool}. It outlives the agent's process, and stores no records while the disk is full. */
 import type { TrashRecord } from '../../src/api/storage/trash.js';
-import { PoolError } from '../../src/node/volumes/pool/volume-pool.js';
-import type { Area, Room, StoredEntry, TrashDisk, Weight } from '../../src/node/volumes/trash/trash-disk.js';
+import { PoolError } from '../../src/volumes/pool/volume-pool.js';
+import type { Area, Room, StoredEntry, TrashDisk, Weight } from '../../src/volumes/trash/trash-disk.js';
 import type { SimPool } from './sim-pool.js';
 
 /** The room that one record of a pod takes in the trash. */

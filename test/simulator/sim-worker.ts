@@ -17,7 +17,7 @@ import { seededRandom, type Random } from '../../src/base/random.js';
 import { Controller } from '../../src/client/controller.js';
 import type { HttpClient } from '../../src/client/http-client.js';
 import { endPods } from '../../src/node/runtime/leftover-pods.js';
-import type { TrashKeeper } from '../../src/node/volumes/trash/keeper.js';
+import type { TrashKeeper } from '../../src/volumes/trash/keeper.js';
 import type { PeerId } from '../../src/p2p/transport.js';
 import type { JoinAnswer } from '../../src/security/ca/join-server.js';
 import type { JoinToken } from '../../src/security/ca/token.js';

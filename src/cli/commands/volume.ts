@@ -207,7 +207,7 @@ async function loadClaim(
 }
 
 async function checkArchive(archive: SavedArchive): Promise<void> {
-  const { checkedArchive } = await import('../../node/volumes/archives/unpack-plan.js');
+  const { checkedArchive } = await import('../../volumes/archives/unpack-plan.js');
   for await (const _ of checkedArchive(archive.read()));
 }
 

@@ -9,7 +9,7 @@ import { lazyHandlers, type NodeCalls } from '../../client/node-calls/calls.js';
 import type { NodeNetwork } from '../../node/network/network.js';
 import { overriding } from '../../node/runtime/overriding.js';
 import type { ContainerConfig, Mount, PodIdentity, Runtime } from '../../node/runtime/runtime.js';
-import { pathSegment } from '../../node/volumes/safe-paths.js';
+import { pathSegment } from '../../volumes/safe-paths.js';
 import { launchedCommand } from '../../platform/host/launcher.js';
 import type { CreateNodeFeature, NodeParts } from '../node-feature.js';
 import { withKernelDevices } from './kernel-devices.js';

@@ -6,7 +6,7 @@ import type { Informer } from '../../client/informer.js';
 import type { TenantWorkDeps } from '../../client/tenant-work.js';
 import type { Kubelet } from '../../node/kubelet/kubelet.js';
 import type { NodeRegistration } from '../../node/kubelet/node-registration.js';
-import type { NodeVolumes } from '../../node/volumes/node-volumes.js';
+import type { NodeVolumes } from '../../volumes/node-volumes.js';
 
 export interface PeerRoles {
   /** Asks that other peers become the sequencer, the scheduler and the controllers. */

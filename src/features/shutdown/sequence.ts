@@ -17,7 +17,7 @@ import { errorText } from '../../base/log.js';
 import { TenantWork } from '../../client/tenant-work.js';
 import { NOT_READY } from '../../control/controllers/nodelifecycle/plan.js';
 import { graceOf } from '../../node/kubelet/plan.js';
-import { VOLUME_RENEW_MS } from '../../node/volumes/replicated/lease-plan.js';
+import { VOLUME_RENEW_MS } from '../../volumes/replicated/lease-plan.js';
 import { markAway } from './node-marks.js';
 import type { ShutdownDeps, ShutdownParts, ShutdownSettings } from './parts.js';
 import { deadlinesOf, fateOf, graceSecondsWithin, isCritical, type Situation } from './plan.js';

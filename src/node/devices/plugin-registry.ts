@@ -1,6 +1,6 @@
 /**
  * Device plugins and DRA drivers that put a socket into `plugins_registry`. CSI drivers there are left to
- * `node/volumes`.
+ * `src/volumes`.
  */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -2,7 +2,7 @@
 import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
 import type { Pod, VolumeMount } from '../../api/types/core-v1.js';
-import { namedOwner } from '../volumes/mounts/named-owners.js';
+import { namedOwner } from '../../volumes/mounts/named-owners.js';
 import { ContainerConfigError } from './environment.js';
 
 /** A subPath may be a file, and some file systems keep no owners or refuse root. */

@@ -4,8 +4,8 @@ import { realpath } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { decodeText } from '../../base/text.js';
-import { PinnedFile } from '../volumes/pinned-file.js';
-import { relativeSegments } from '../volumes/safe-paths.js';
+import { PinnedFile } from '../../volumes/pinned-file.js';
+import { relativeSegments } from '../../volumes/safe-paths.js';
 
 const MAX_FILE_BYTES = 1 << 20;
 

@@ -2,8 +2,8 @@
 import { ownValue } from '../../base/own-value.js';
 import type { Stored } from '../../api/object.js';
 import type { Container, EnvVar, FileKeySelector, Pod, Service } from '../../api/types/core-v1.js';
-import { podField, resourceField, type DownwardFacts } from '../volumes/mounts/downward.js';
-import type { ObjectSource } from '../volumes/mounts/object-source.js';
+import { podField, resourceField, type DownwardFacts } from '../../volumes/mounts/downward.js';
+import type { ObjectSource } from '../../volumes/mounts/object-source.js';
 
 /** The pod's own mistake or a missing object: shown as `CreateContainerConfigError`. */
 export class ContainerConfigError extends Error {

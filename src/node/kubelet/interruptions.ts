@@ -5,7 +5,7 @@
  */
 import { isRecord } from '../../base/is-record.js';
 import { errorText, type Logger } from '../../base/log.js';
-import type { PodFiles } from '../volumes/mounts/pod-volumes.js';
+import type { PodFiles } from '../../volumes/mounts/pod-volumes.js';
 import type { Verdict } from './plan.js';
 import type { PodState } from './pod-state.js';
 

@@ -3,7 +3,7 @@ import type { Stored } from '../../api/object.js';
 import { SERVICE_LABEL } from '../../api/skein/compose-labels.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { Runtime } from '../runtime/runtime.js';
-import type { LeavingContainer } from '../volumes/trash/container-data.js';
+import type { LeavingContainer } from '../../volumes/trash/container-data.js';
 import type { Action } from './plan.js';
 import { instancesOf } from './pod-model.js';
 import type { PodState } from './pod-state.js';

@@ -13,7 +13,7 @@
 import { isSleeping, maySleep, wakeTimeoutMs } from '../../api/skein/sleep.js';
 import type { Cancel, Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
-import type { PodFiles } from '../volumes/mounts/pod-volumes.js';
+import type { PodFiles } from '../../volumes/mounts/pod-volumes.js';
 import type { ProbeResults } from './plan.js';
 import { instancesOf, podContainers } from './pod-model.js';
 import type { PodState } from './pod-state.js';

@@ -15,7 +15,7 @@ import { servesFeature, type Client } from '../../client/client.js';
 import type { EventType } from '../../client/event-recorder.js';
 import type { Prober } from '../probes/prober.js';
 import type { Container, Runtime } from '../runtime/runtime.js';
-import type { PodFiles } from '../volumes/mounts/pod-volumes.js';
+import type { PodFiles } from '../../volumes/mounts/pod-volumes.js';
 import { reportedAllocation, withAllocation } from './allocation.js';
 import { NOTE, RESTART_BACKOFF, type BackoffRule } from './container-notes.js';
 import { ContainerKiller } from './container-killer.js';

@@ -12,7 +12,7 @@ import { sameJson } from '../../base/same-json.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { EventType } from '../../client/event-recorder.js';
 import type { CgroupLimits, Container, Runtime, Sandbox } from '../runtime/runtime.js';
-import type { PodFiles } from '../volumes/mounts/pod-volumes.js';
+import type { PodFiles } from '../../volumes/mounts/pod-volumes.js';
 import {
   desiredAllocation,
   grantedTo,

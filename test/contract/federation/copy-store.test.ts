@@ -7,8 +7,8 @@ import { readdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { quotaOfCopy } from '../../../src/node/volumes/subvolumes/receiver.js';
-import { sealCommand } from '../../../src/node/volumes/subvolumes/send-stream.js';
+import { quotaOfCopy } from '../../../src/volumes/subvolumes/receiver.js';
+import { sealCommand } from '../../../src/volumes/subvolumes/send-stream.js';
 import { MIB, startMachine, type Machine } from './machine.js';
 
 const BYTES = 64 * MIB;

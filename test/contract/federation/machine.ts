@@ -13,10 +13,10 @@ import { systemCommand } from '../../../src/platform/host/command.js';
 import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import { WriterGuard } from '../../../src/platform/host/writer-guard.js';
 import { poolWriters } from '../../../src/platform/host/writers.js';
-import type { TakeFrozen } from '../../../src/node/volumes/replicated/snapshots.js';
-import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
-import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
-import { Trash } from '../../../src/node/volumes/trash/trash.js';
+import type { TakeFrozen } from '../../../src/volumes/replicated/snapshots.js';
+import { MachinePool } from '../../../src/volumes/pool/machine-pool.js';
+import { PoolTrashDisk } from '../../../src/volumes/trash/pool-trash-disk.js';
+import { Trash } from '../../../src/volumes/trash/trash.js';
 import { clientAt, portOf, serveMethods } from '../../support/node-calls.js';
 
 export const MIB = 2 ** 20;

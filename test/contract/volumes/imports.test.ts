@@ -24,11 +24,11 @@ import { digestAt, isCopyOf, transfer, type Ask } from '../../../src/cli/compose
 import { systemCommand } from '../../../src/platform/host/command.js';
 import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import { serveRemoteCommand, type RemoteStreams } from '../../../src/node/kubelet/streaming/remote-command.js';
-import { STAGING } from '../../../src/node/volumes/archives/unpack-plan.js';
-import { Importer } from '../../../src/node/volumes/imports/importer.js';
-import { archiveOf } from '../../../src/node/volumes/imports/tree-digest.js';
-import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
-import type { CopyState } from '../../../src/node/volumes/replicated/replicator.js';
+import { STAGING } from '../../../src/volumes/archives/unpack-plan.js';
+import { Importer } from '../../../src/volumes/imports/importer.js';
+import { archiveOf } from '../../../src/volumes/imports/tree-digest.js';
+import { MachinePool } from '../../../src/volumes/pool/machine-pool.js';
+import type { CopyState } from '../../../src/volumes/replicated/replicator.js';
 import { MemoryClient } from '../../simulator/memory-client.js';
 import { eventually } from '../../support/eventually.js';
 import { portOf } from '../../support/node-calls.js';

@@ -18,15 +18,15 @@ import {
 } from '../../../src/api/resource.js';
 import { BEHIND, COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { recentFailovers } from '../../../src/api/storage/failovers.js';
-import { nodesOfSnapshot } from '../../../src/node/volumes/snapshots/snapshotter.js';
+import { nodesOfSnapshot } from '../../../src/volumes/snapshots/snapshotter.js';
 import { CONTENT_FINALIZER, VOLUMESNAPSHOTCONTENTS } from '../../../src/api/storage/snapshots.js';
 import {
   FINAL_SNAPSHOT,
   LAST_HOLDER,
   LEASE_NAMESPACE,
   leaseNameOf,
-} from '../../../src/node/volumes/replicated/lease-plan.js';
-import { UNREAD_MS } from '../../../src/node/volumes/snapshots/held-instants.js';
+} from '../../../src/volumes/replicated/lease-plan.js';
+import { UNREAD_MS } from '../../../src/volumes/snapshots/held-instants.js';
 import { refersTo } from '../../unit/api/storage/objects.js';
 import { Site, type Machine } from './machines.js';
 

@@ -11,10 +11,10 @@ import { noMetrics } from '../../../src/base/metrics.js';
 import { systemCommand, type Command } from '../../../src/platform/host/command.js';
 import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import { removeDataDirectory } from '../../../src/installation/data-directory.js';
-import { uuidAt } from '../../../src/node/volumes/pool/btrfs-counters.js';
-import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
-import { PoolScrubDisk } from '../../../src/node/volumes/pool/scrub-disk.js';
-import { SCRUB_DELAY_MS, Scrubber } from '../../../src/node/volumes/pool/scrubber.js';
+import { uuidAt } from '../../../src/volumes/pool/btrfs-counters.js';
+import { MachinePool } from '../../../src/volumes/pool/machine-pool.js';
+import { PoolScrubDisk } from '../../../src/volumes/pool/scrub-disk.js';
+import { SCRUB_DELAY_MS, Scrubber } from '../../../src/volumes/pool/scrubber.js';
 import { ManualClock } from '../../simulator/manual-clock.js';
 import { rot } from '../../support/rot.js';
 

@@ -6,10 +6,10 @@ import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, STORAGECLASSES } from '../..
 import { ANNOTATION, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { fitOf } from '../../../src/api/storage/staging.js';
 import { createEventRecorder } from '../../../src/client/event-recorder.js';
-import { StagedVolumes } from '../../../src/node/volumes/staging/staged-volumes.js';
-import { TrashKeeper } from '../../../src/node/volumes/trash/keeper.js';
-import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
-import { DAY_MS } from '../../../src/node/volumes/trash/trash.js';
+import { StagedVolumes } from '../../../src/volumes/staging/staged-volumes.js';
+import { TrashKeeper } from '../../../src/volumes/trash/keeper.js';
+import { PoolTrashDisk } from '../../../src/volumes/trash/pool-trash-disk.js';
+import { DAY_MS } from '../../../src/volumes/trash/trash.js';
 import { systemCommand } from '../../../src/platform/host/command.js';
 import { harness, type Harness } from '../../unit/control/controllers/harness.js';
 import { able, disk, MIB, newPool, take, useSystemDisk } from './system-disk.js';

@@ -11,11 +11,11 @@ import { silentLogger } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { systemCommand } from '../../../src/platform/host/command.js';
 import { unmountBelow } from '../../../src/platform/host/mounts.js';
-import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
-import { PoolRecovery } from '../../../src/node/volumes/pool/recovery.js';
+import { MachinePool } from '../../../src/volumes/pool/machine-pool.js';
+import { PoolRecovery } from '../../../src/volumes/pool/recovery.js';
 import { WriterGuard } from '../../../src/platform/host/writer-guard.js';
-import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
-import { Trash, type Disposal } from '../../../src/node/volumes/trash/trash.js';
+import { PoolTrashDisk } from '../../../src/volumes/trash/pool-trash-disk.js';
+import { Trash, type Disposal } from '../../../src/volumes/trash/trash.js';
 import { ManualClock } from '../../simulator/manual-clock.js';
 import { mountSparsePool } from '../../support/sparse-pool.js';
 

@@ -10,8 +10,8 @@ import { noMetrics, type Labels, type Metrics } from '../../../src/base/metrics.
 import { EVENTS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { ANNOTATION, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { unmountBelow } from '../../../src/platform/host/mounts.js';
-import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
-import { VolumeUsage } from '../../../src/node/volumes/usage.js';
+import { MachinePool } from '../../../src/volumes/pool/machine-pool.js';
+import { VolumeUsage } from '../../../src/volumes/usage.js';
 import { claim, onNode, refersTo } from '../../unit/api/storage/objects.js';
 import { harness, type Harness } from '../../unit/control/controllers/harness.js';
 

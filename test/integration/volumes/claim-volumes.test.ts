@@ -7,11 +7,11 @@ import { systemCommand, type Command } from '../../../src/platform/host/command.
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { ANNOTATION } from '../../../src/api/storage/claims.js';
 import type { PersistentVolumeSpec } from '../../../src/api/types/core-v1.js';
-import { ClaimVolumes } from '../../../src/node/volumes/claims/claim-volumes.js';
-import { ExclusiveVolumes } from '../../../src/node/volumes/claims/exclusive-volumes.js';
-import { objectSource } from '../../../src/node/volumes/mounts/object-source.js';
-import { PodVolumes } from '../../../src/node/volumes/mounts/pod-volumes.js';
-import { hostPath } from '../../../src/node/volumes/mounts/host-path.js';
+import { ClaimVolumes } from '../../../src/volumes/claims/claim-volumes.js';
+import { ExclusiveVolumes } from '../../../src/volumes/claims/exclusive-volumes.js';
+import { objectSource } from '../../../src/volumes/mounts/object-source.js';
+import { PodVolumes } from '../../../src/volumes/mounts/pod-volumes.js';
+import { hostPath } from '../../../src/volumes/mounts/host-path.js';
 import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import { claim, podWith, refersTo } from '../../unit/api/storage/objects.js';
 import { harness } from '../../unit/control/controllers/harness.js';

@@ -16,8 +16,8 @@ import {
   type sendUnaryData,
   type ServiceDefinition,
 } from '@grpc/grpc-js';
-import { METHODS } from '../../../src/node/volumes/csi/csi-client.js';
-import { decode, encode } from '../../../src/node/volumes/csi/messages.js';
+import { METHODS } from '../../../src/volumes/csi/csi-client.js';
+import { decode, encode } from '../../../src/volumes/csi/messages.js';
 
 const run = promisify(execFile);
 

@@ -6,7 +6,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createNodeVolumes } from '../../../src/node/volumes/node-volumes.js';
+import { createNodeVolumes } from '../../../src/volumes/node-volumes.js';
 import {
   CSINODES,
   LEASES,
@@ -19,7 +19,7 @@ import {
 import { ANNOTATION } from '../../../src/api/storage/claims.js';
 import { attachDetachController } from '../../../src/control/controllers/attachdetach/controller.js';
 import { unmountBelow } from '../../../src/platform/host/mounts.js';
-import { VOLUME_FENCE_MS } from '../../../src/node/volumes/replicated/lease-plan.js';
+import { VOLUME_FENCE_MS } from '../../../src/volumes/replicated/lease-plan.js';
 import { waitsForFiles } from '../../contract/volumes/file-work.js';
 import { intercepted } from '../../contract/volumes/intercepted-client.js';
 import { claim, refersTo } from '../../unit/api/storage/objects.js';

@@ -19,12 +19,12 @@ import {
 import { attachmentName } from '../../../src/api/storage/attachments.js';
 import type { PersistentVolume, Pod } from '../../../src/api/types/core-v1.js';
 import type { CSINode, VolumeAttachment } from '../../../src/api/types/storage-v1.js';
-import { CsiPaths } from '../../../src/node/volumes/csi/csi-paths.js';
-import { CsiVolumes } from '../../../src/node/volumes/csi/csi-volumes.js';
-import { DriverRegistry } from '../../../src/node/volumes/csi/driver-registry.js';
-import { publishDrivers, updatePeriodMsOf } from '../../../src/node/volumes/csi/node-object.js';
+import { CsiPaths } from '../../../src/volumes/csi/csi-paths.js';
+import { CsiVolumes } from '../../../src/volumes/csi/csi-volumes.js';
+import { DriverRegistry } from '../../../src/volumes/csi/driver-registry.js';
+import { publishDrivers, updatePeriodMsOf } from '../../../src/volumes/csi/node-object.js';
 import { unmountBelow } from '../../../src/platform/host/mounts.js';
-import { objectSource } from '../../../src/node/volumes/mounts/object-source.js';
+import { objectSource } from '../../../src/volumes/mounts/object-source.js';
 import { ManualClock } from '../../simulator/manual-clock.js';
 import { MemoryClient } from '../../simulator/memory-client.js';
 import { eventually } from '../../support/eventually.js';

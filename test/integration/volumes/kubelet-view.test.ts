@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger } from '../../../src/base/log.js';
 import { readFootprint } from '../../../src/installation/observe.js';
-import { kubeletViewOf } from '../../../src/node/volumes/mounts/kubelet-view.js';
+import { kubeletViewOf } from '../../../src/volumes/mounts/kubelet-view.js';
 import { systemCommand } from '../../../src/platform/host/command.js';
 import { mountsBelow, unmountBelow } from '../../../src/platform/host/mounts.js';
 import { stored } from '../../support/stored.js';

@@ -8,10 +8,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemCommand } from '../../../src/platform/host/command.js';
 import { readFootprint } from '../../../src/installation/observe.js';
-import { applyFsGroup } from '../../../src/node/volumes/claims/ownership.js';
+import { applyFsGroup } from '../../../src/volumes/claims/ownership.js';
 import { mountsBelow, unmountBelow } from '../../../src/platform/host/mounts.js';
-import { PodVolumes } from '../../../src/node/volumes/mounts/pod-volumes.js';
-import { bindSubPath, openSubPath } from '../../../src/node/volumes/mounts/sub-path.js';
+import { PodVolumes } from '../../../src/volumes/mounts/pod-volumes.js';
+import { bindSubPath, openSubPath } from '../../../src/volumes/mounts/sub-path.js';
 
 (process.getuid?.() === 0 ? describe : describe.skip)('a volume that a container changes (needs root)', () => {
   let directory = '';

@@ -68,7 +68,7 @@ export const MUTATIONS: Readonly<Record<string, Mutation>> = {
   },
   /** Deleted data does not wait in the trash. */
   'no-trash-time': {
-    file: 'src/node/volumes/trash/purge-plan.ts',
+    file: 'src/volumes/trash/purge-plan.ts',
     edits: [['agedMs >= retentionMs', 'agedMs >= 0']],
     foundBy: { seed: 19, problem: /^erased: / },
   },

@@ -7,7 +7,7 @@ import { outcomeOf, pushAdvice } from '../../../src/compose/deploy/inspection.js
 import { generalDifferences } from '../../../src/compose/general-differences.js';
 import { translate } from '../../../src/compose/translate/translate.js';
 import { processSettings } from '../../../src/node/kubelet/process-settings.js';
-import { copyOnce } from '../../../src/node/volumes/mounts/copied-volume.js';
+import { copyOnce } from '../../../src/volumes/mounts/copied-volume.js';
 import { read, translated, type Json } from './project.js';
 
 const app = (keys: string, rest = '') => `services: {app: {image: app, ${keys}}}\n${rest}`;

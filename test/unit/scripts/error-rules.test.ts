@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { errorProblems } from '../../../scripts/check/errors.mjs';
 
 describe('the rule for errors', () => {
-  const count = (text: string) => errorProblems('src/node/volumes/a.ts', text).length;
+  const count = (text: string) => errorProblems('src/volumes/a.ts', text).length;
 
   it('refuses a handler that does not look at its error', () => {
     for (const text of [

@@ -1,7 +1,7 @@
 /** Copies one directory into its place in a claim, and compares what has arrived with what was read. */
 import type { ImportRequest, ImportResults, TreeDigest } from '../../../api/storage/imports.js';
 import type { Bytes } from '../../../platform/host/piped-command.js';
-import { archiveOf, digestOf } from '../../../node/volumes/imports/tree-digest.js';
+import { archiveOf, digestOf } from '../../../volumes/imports/tree-digest.js';
 import type { Exchange, Send } from './channel.js';
 import type { Part } from './plan.js';
 

@@ -3,8 +3,8 @@ import { Readable } from 'node:stream';
 import { BackupError, type SavedPath } from '../../../api/backups/resources.js';
 import { NodeCallError, type NodeCalls } from '../../../client/node-calls/calls.js';
 import type { Bytes } from '../../../platform/host/piped-command.js';
-import { MAX_BYTES, notesIn, TRIAL } from '../../../node/volumes/archives/protocol.js';
-import { checkedArchive } from '../../../node/volumes/archives/unpack-plan.js';
+import { MAX_BYTES, notesIn, TRIAL } from '../../../volumes/archives/protocol.js';
+import { checkedArchive } from '../../../volumes/archives/unpack-plan.js';
 
 const MAX_NOTES_LENGTH = 500;
 

@@ -18,7 +18,7 @@ import type { Cancel, Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import type { Client } from '../../../client/client.js';
 import type { VolumeJob } from '../controllers/actions.js';
-import { isVolumeName } from '../../../node/volumes/pool/volume-pool.js';
+import { isVolumeName } from '../../../volumes/pool/volume-pool.js';
 import {
   NodeCallError,
   type NodeCalls,

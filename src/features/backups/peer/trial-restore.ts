@@ -17,8 +17,8 @@ import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types
 import { errorText } from '../../../base/log.js';
 import type { Trial } from '../controllers/actions.js';
 import type { PipedDeps } from '../../../platform/host/piped-command.js';
-import { ArchiveError } from '../../../node/volumes/archives/archive-error.js';
-import { checkedArchive } from '../../../node/volumes/archives/unpack-plan.js';
+import { ArchiveError } from '../../../volumes/archives/archive-error.js';
+import { checkedArchive } from '../../../volumes/archives/unpack-plan.js';
 import { unpackBlobs, type BlobContent } from '../node/image-archive.js';
 import type { Repository } from '../node/repository.js';
 import { saveBackup } from '../../../admin/offline/backup-saving.js';

@@ -12,7 +12,7 @@ import type { NamespaceFence } from './namespace-fence.js';
 import { launchedCommand } from '../../../platform/host/launcher.js';
 import { overriding } from '../../../node/runtime/overriding.js';
 import { RuntimeError, type Runtime } from '../../../node/runtime/runtime.js';
-import type { ClaimMounter } from '../../../node/volumes/claims/claim-volumes.js';
+import type { ClaimMounter } from '../../../volumes/claims/claim-volumes.js';
 import type { NodeDeps } from '../../../node/kubelet/node-kubelet.js';
 
 export interface Fence {

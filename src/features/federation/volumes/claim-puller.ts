@@ -8,7 +8,7 @@ import { uuid, type Random } from '../../../base/random.js';
 import { isRecord } from '../../../base/is-record.js';
 import { NodeCallError } from '../../../client/node-calls/calls.js';
 import type { DataScope } from '../protection/data.js';
-import { UNUSABLE_STREAM } from '../../../node/volumes/subvolumes/receiver.js';
+import { UNUSABLE_STREAM } from '../../../volumes/subvolumes/receiver.js';
 import { differenceOf, SEND, TAKE, type Source } from './messages.js';
 import type { ClaimName, CopyNodes, Difference } from './node-protocol.js';
 

@@ -17,12 +17,12 @@ import type { Random } from '../../../base/random.js';
 import type { Command } from '../../../platform/host/command.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { compareText } from '../../../base/text-order.js';
-import type { MachinePool } from '../../../node/volumes/pool/machine-pool.js';
-import { checkVolumeName } from '../../../node/volumes/pool/volume-pool.js';
-import { Renames } from '../../../node/volumes/replicated/renames.js';
-import type { TakeFrozen } from '../../../node/volumes/replicated/snapshots.js';
-import type { Disposal, Trash } from '../../../node/volumes/trash/trash.js';
-import { Subvolumes } from '../../../node/volumes/subvolumes/subvolumes.js';
+import type { MachinePool } from '../../../volumes/pool/machine-pool.js';
+import { checkVolumeName } from '../../../volumes/pool/volume-pool.js';
+import { Renames } from '../../../volumes/replicated/renames.js';
+import type { TakeFrozen } from '../../../volumes/replicated/snapshots.js';
+import type { Disposal, Trash } from '../../../volumes/trash/trash.js';
+import { Subvolumes } from '../../../volumes/subvolumes/subvolumes.js';
 import {
   isSnapshotId,
   type ClaimName,

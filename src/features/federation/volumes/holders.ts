@@ -5,7 +5,7 @@ import { boundVolumeOf, isReservedFor, nodesOfVolume } from '../../../api/storag
 import { groupOf } from '../../../api/storage/lease-notes.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
-import { lastHolderOf, LEASE_NAMESPACE, leaseNameOf } from '../../../node/volumes/replicated/lease-plan.js';
+import { lastHolderOf, LEASE_NAMESPACE, leaseNameOf } from '../../../volumes/replicated/lease-plan.js';
 import { unlessAbsent } from './records.js';
 
 export async function volumeOfClaim(

@@ -13,7 +13,7 @@ import { VOLUMESNAPSHOTS } from '../../../api/storage/snapshots.js';
 import type { PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import { withTimeout, type Clock } from '../../../base/clock.js';
 import type { Client } from '../../../client/client.js';
-import { readParameters, volumeFor } from '../../../node/volumes/local/provisioner.js';
+import { readParameters, volumeFor } from '../../../volumes/local/provisioner.js';
 import type { DataScope, Pending } from '../protection/data.js';
 import { volumeOfClaim } from './holders.js';
 import type { CopyNodes } from './node-protocol.js';

@@ -10,7 +10,7 @@ import { isReady } from '../../../api/readiness.js';
 import { NODES, PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
 import { annotationOf, COPIES, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
-import { settingsOf } from '../../../node/volumes/replicated/copy-homes.js';
+import { settingsOf } from '../../../volumes/replicated/copy-homes.js';
 import type { ClaimCopy, ClaimSource, DataScope, FollowedClaim, Pending, ProtectedData } from '../protection/data.js';
 import { holderOf, reservedVolumeOf, volumeOfClaim } from './holders.js';
 import type { Source } from './messages.js';

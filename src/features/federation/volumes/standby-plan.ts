@@ -8,8 +8,8 @@ import { isReady } from '../../../api/readiness.js';
 import { allowsNode, requestOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Node, PersistentVolumeClaim, ResourceQuota } from '../../../api/types/core-v1.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
-import { readParameters } from '../../../node/volumes/local/provisioner.js';
-import { isVolumeName } from '../../../node/volumes/pool/volume-pool.js';
+import { readParameters } from '../../../volumes/local/provisioner.js';
+import { isVolumeName } from '../../../volumes/pool/volume-pool.js';
 
 export const MAX_STANDBY_CLAIMS = 256;
 

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
 import type { Command } from '../../../platform/host/command.js';
 import type { Container, Runtime } from '../../runtime/runtime.js';
-import { pathSegment } from '../../volumes/safe-paths.js';
+import { pathSegment } from '../../../volumes/safe-paths.js';
 import { identityOf } from '../pod-model.js';
 import type { Stored } from '../../../api/object.js';
 import type { Pod } from '../../../api/types/core-v1.js';

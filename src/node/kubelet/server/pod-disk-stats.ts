@@ -8,7 +8,7 @@ import type { Command } from '../../../platform/host/command.js';
 import type { Stored } from '../../../api/object.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { Container, ContainerDiskUse, Runtime } from '../../runtime/runtime.js';
-import { localVolumePath } from '../../volumes/mounts/pod-volumes.js';
+import { localVolumePath } from '../../../volumes/mounts/pod-volumes.js';
 import { readFileSystem, type FileSystemStats } from './node-stats.js';
 
 export interface PodDiskStats {

@@ -14,7 +14,7 @@ import type { Pod } from '../../../api/types/core-v1.js';
 import { readCgroup, readInterfaces } from '../../runtime/cgroup-use.js';
 import { readPressures, type Pressures } from '../../runtime/pressure.js';
 import type { Container, Runtime } from '../../runtime/runtime.js';
-import type { VolumeUse } from '../../volumes/pool/volume-pool.js';
+import type { VolumeUse } from '../../../volumes/pool/volume-pool.js';
 import { newestSandbox, podContainers } from '../pod-model.js';
 import { readMachineUse } from './machine-use.js';
 import { readFileSystem, readNodeStats, type FileSystemStats } from './node-stats.js';

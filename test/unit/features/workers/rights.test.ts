@@ -30,8 +30,8 @@ import { workerRightFor } from '../../../../src/api/node-calls/routes.js';
 import { createEventRecorder, nodeReference } from '../../../../src/client/event-recorder.js';
 import { newWorkerKey, publicKeyOf } from '../../../../src/features/workers/machine/identity.js';
 import { ensureNodeLease } from '../../../../src/node/kubelet/node-lease.js';
-import type { CsiDriver } from '../../../../src/node/volumes/csi/driver-registry.js';
-import { publishDrivers } from '../../../../src/node/volumes/csi/node-object.js';
+import type { CsiDriver } from '../../../../src/volumes/csi/driver-registry.js';
+import { publishDrivers } from '../../../../src/volumes/csi/node-object.js';
 import { registry } from '../../control/apiserver/setup.js';
 import { clusterWithWorkers, mounting, type WorkerCluster } from './setup.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { ContainerConfigError, environmentOf, expand, expandAll } from '../../../../src/node/kubelet/environment.js';
-import type { DownwardFacts } from '../../../../src/node/volumes/mounts/downward.js';
-import type { ObjectSource } from '../../../../src/node/volumes/mounts/object-source.js';
+import type { DownwardFacts } from '../../../../src/volumes/mounts/downward.js';
+import type { ObjectSource } from '../../../../src/volumes/mounts/object-source.js';
 import { stored } from '../../../support/stored.js';
 
 describe('expansion of variables', () => {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { FILLED_VOLUMES } from '../../../../src/api/skein/docker-annotations.js';
 import type { Volume } from '../../../../src/api/types/core-v1.js';
 import { containerConfig } from '../../../../src/node/kubelet/container-config.js';
-import { objectSource } from '../../../../src/node/volumes/mounts/object-source.js';
-import type { MountedVolume } from '../../../../src/node/volumes/mounts/pod-volumes.js';
+import { objectSource } from '../../../../src/volumes/mounts/object-source.js';
+import type { MountedVolume } from '../../../../src/volumes/mounts/pod-volumes.js';
 import { harness } from '../../control/controllers/harness.js';
 import { stored } from '../../../support/stored.js';
 

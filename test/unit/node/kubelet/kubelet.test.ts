@@ -13,7 +13,7 @@ import { Kubelet } from '../../../../src/node/kubelet/kubelet.js';
 import type { NodeView } from '../../../../src/node/kubelet/pod-admitter.js';
 import { FakeRuntime } from '../../../../src/node/runtime/fake/fake-runtime.js';
 import type { FakePrograms } from '../../../../src/node/runtime/fake/program.js';
-import type { ClaimMounter } from '../../../../src/node/volumes/claims/claim-volumes.js';
+import type { ClaimMounter } from '../../../../src/volumes/claims/claim-volumes.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
 import { MemoryClient } from '../../../simulator/memory-client.js';
 

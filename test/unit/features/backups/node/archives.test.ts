@@ -11,10 +11,10 @@ import { tryVolumes } from '../../../../../src/features/backups/peer/trial-resto
 import { BackupError, type Part } from '../../../../../src/api/backups/resources.js';
 import { seededRandom } from '../../../../../src/base/random.js';
 import type { Bytes } from '../../../../../src/platform/host/piped-command.js';
-import { ArchiveError } from '../../../../../src/node/volumes/archives/archive-error.js';
-import { copyToSave } from '../../../../../src/node/volumes/archives/final-copy.js';
-import { FINAL_SNAPSHOT, INCOMPLETE, LINEAGE } from '../../../../../src/node/volumes/replicated/lease-plan.js';
-import { checkedArchive, UnpackPlan } from '../../../../../src/node/volumes/archives/unpack-plan.js';
+import { ArchiveError } from '../../../../../src/volumes/archives/archive-error.js';
+import { copyToSave } from '../../../../../src/volumes/archives/final-copy.js';
+import { FINAL_SNAPSHOT, INCOMPLETE, LINEAGE } from '../../../../../src/volumes/replicated/lease-plan.js';
+import { checkedArchive, UnpackPlan } from '../../../../../src/volumes/archives/unpack-plan.js';
 import { cpuMsOf, times } from '../../../fuzz/growth.js';
 
 const SCALE = Number(process.env['SKEIN_FUZZ_SCALE'] ?? 1);

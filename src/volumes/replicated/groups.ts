@@ -1,0 +1,177 @@
+/**
+ * The volumes of one pod are a group: a database with its data on one and its log on another recovers only from one
+ * instant of both. The Lease of the first is the group's record, which alone says who owns them all (ADR 74). Pure.
+ *
+ * A machine's newest snapshots of a group are always of one instant, because they begin to count together.
+ */
+import { followersOf, groupOf, linksOf, MAX_GROUP, recordNameOf } from '../../api/storage/lease-notes.js';
+import type { Lease } from '../../api/types/coordination-v1.js';
+import {
+  isMissing,
+  isOpen,
+  lastHolderOf,
+  LINEAGE,
+  lineageOf,
+  planAcquisition,
+  stateOf,
+  termOf,
+  wait,
+  type Claimed,
+  type Local,
+} from './lease-plan.js';
+import { lineageText, MAX_TERMS } from './lineage.js';
+import { newestOf, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
+
+export interface Member {
+  readonly volume: string;
+  readonly number: SnapshotNumber;
+}
+
+/** Snapshots of one instant, in the order of their volumes' names. */
+export type SnapshotSet = readonly Member[];
+
+export const memberText = ({ volume, number }: Member): string => `${volume}@${numberText(number)}`;
+export const setText = (set: SnapshotSet): string => set.map(memberText).join();
+
+/** Undefined for anything else. The order matters, because the last volume completes the set. */
+export function parseSet(text: string): SnapshotSet | undefined {
+  const set: Member[] = [];
+  for (const part of text.split(',', MAX_GROUP + 1)) {
+    const [volume = '', rest] = part.split('@');
+    const number = parseNumber(rest);
+    if (!number || volume <= (set.at(-1)?.volume ?? '')) return undefined;
+    set.push({ volume, number });
+  }
+  return set.length > MAX_GROUP ? undefined : set;
+}
+
+type LeaseOf = (volume: string) => Lease | undefined;
+
+/** A volume that is on its own is a group of one. */
+export interface Group {
+  /** The volume whose Lease is the record. */
+  readonly name: string;
+  readonly lease: Lease | undefined;
+  /** All members, beginning with {@link name}. */
+  readonly volumes: readonly string[];
+  /** The Leases of the other volumes that the record lists, members or not. */
+  readonly leases: ReadonlyMap<string, Lease | undefined>;
+}
+
+export function groupAt(volume: string, leaseOf: LeaseOf): Group {
+  const name = recordNameOf(volume, leaseOf);
+  const lease = leaseOf(name);
+  const others = [...linksOf(lease), ...groupOf(lease)].filter((one) => one !== name);
+  const members = linksOf(lease).filter((one) => one !== name && recordNameOf(one, leaseOf) === name);
+  return { name, lease, leases: new Map(others.map((one) => [one, leaseOf(one)])), volumes: [name, ...members] };
+}
+
+export const isSameGroup = (one: Group | undefined, other: Group): boolean =>
+  one?.volumes.join() === other.volumes.join();
+
+/** False if its Leases name others that do not agree, or that a cache has yet to see. */
+export const isComplete = ({ leases, volumes }: Group): boolean => volumes.length === leases.size + 1;
+
+/** A member's own Lease has its lineage up to the term in which it was last written, and the record has the rest. */
+function viewOf(record: Lease, own: Lease | undefined): Lease {
+  const common = own ? lineageOf(record).filter(({ term }) => term >= termOf(own)) : [];
+  if (common.length === 0) return record;
+  const lineage = lineageText([...lineageOf(own).slice(0, -1), ...common].slice(-MAX_TERMS));
+  return {
+    ...record,
+    metadata: { ...record.metadata, annotations: { ...record.metadata.annotations, [LINEAGE]: lineage } },
+  };
+}
+
+/** The record as it applies to a member. One that has just come along with its former record has that one's lineage. */
+export function leaseIn(group: Group, volume: string): Lease | undefined {
+  const own = group.leases.get(volume);
+  const first = linksOf(own).find((one) => one < volume && group.volumes.includes(one));
+  const record = first === undefined ? group.lease : leaseIn(group, first);
+  return record && viewOf(record, own);
+}
+
+/** The members that link only to their former record. They leave the group if that is deleted, without any write. */
+export const indirectIn = ({ name, leases, volumes }: Group): string[] =>
+  volumes.slice(1).filter((one) => !linksOf(leases.get(one)).includes(name));
+
+/** The volumes that belong with this one but have no record in common, because 0.3.0 grouped them. */
+export const siblingsOf = ({ name, leases, volumes }: Group): string[] =>
+  [...leases].flatMap(([one, lease]) => (!volumes.includes(one) && groupOf(lease).includes(name) ? one : []));
+
+/** The Lease of a sibling with which a node has begun a failover that this volume has yet to follow. */
+export const takenSibling = (group: Group): Lease | undefined =>
+  siblingsOf(group)
+    // Two nodes that have begun at once must not wait for each other.
+    .filter((one) => !followersOf(group.lease).includes(one))
+    .map((one) => group.leases.get(one))
+    .filter((one) => stateOf(one) !== 'given-up')
+    .find((one) => followersOf(one).includes(group.name) && lastHolderOf(one) !== lastHolderOf(group.lease));
+
+/** Whether this group was taken in a failover that a sibling has yet to follow. */
+export const awaitsFollower = (group: Group): boolean =>
+  siblingsOf(group).some(
+    (one) =>
+      followersOf(group.lease).includes(one) && lastHolderOf(group.leases.get(one)) !== lastHolderOf(group.lease),
+  );
+
+/** What this machine has of a member, and the record as it applies to that. */
+export interface Survey {
+  readonly volume: string;
+  readonly lease: Lease | undefined;
+  readonly local: Local;
+}
+
+export type GroupStep =
+  | Exclude<Claimed, { type: 'take' }>
+  /** `restored` are made from their snapshots, and the other members are used as they are. */
+  | { readonly type: 'take'; readonly members: readonly Survey[]; readonly restored: SnapshotSet };
+
+/** Data that is deleted, or lost on every machine, must not hold up the rest of its group. */
+const isLost = ({ local }: Survey) =>
+  local.isReclaimed === true || (isMissing(local) && local.otherCopies?.length === 0);
+
+/**
+ * Whether the last holder is gone and no other node has all members, as before the first copy of a merged group. The
+ * node that takes it then reports the members that it lacks as missing, and the user can give them to their copies.
+ */
+function isScattered(members: readonly Survey[]): boolean {
+  const lists = members.map(({ local }) => (local.isLastGone ? local.otherCopies : undefined));
+  const hasAll = (node: string) => lists.every((list) => list?.includes(node));
+  return lists.every((list) => list !== undefined && !list.some(hasAll));
+}
+
+/** A node takes a group only if it could take each member. */
+export function planGroup(wanted: string, group: Group, surveys: readonly Survey[], idleMs: number): GroupStep {
+  const left = surveys.filter((one) => one.volume === wanted || !isLost(one));
+  const members = isScattered(left) ? left.filter((one) => one.volume === wanted || !isMissing(one.local)) : left;
+  const steps = members.map((one) => {
+    const step = planMember(one, group, idleMs);
+    if (step.type !== 'wait' || one.volume === wanted) return step;
+    return { ...step, why: `it moves together with volume ${one.volume}: ${step.why}` };
+  });
+  const waits = steps.filter((step) => step.type === 'wait');
+  if (waits[0]) return waits.find((step) => step.isRolledBack) ?? waits[0];
+  if (steps.every(({ type }) => type === 'held')) return { type: 'held' };
+  const newest = members.flatMap(({ volume, local }) => {
+    const number = newestOf(local.snapshots);
+    return number ? { volume, number } : [];
+  });
+  // The volumes of a disk are of one instant, and its snapshots are of another.
+  const hasOnlyVolumes = newest.length < members.length && members.every(({ local }) => local.hasVolume);
+  const isRestored = !hasOnlyVolumes && steps.some((step) => step.type === 'take' && step.from);
+  return { type: 'take', members, restored: isRestored ? newest : [] };
+}
+
+function planMember({ lease, local }: Survey, group: Group, idleMs: number): Claimed {
+  const [last, taker] = [lastHolderOf(lease), lastHolderOf(takenSibling(group))];
+  if (taker === local.node) return planAcquisition(lease, { ...local, isLastGone: true, mayLoseWrites: true }, idleMs);
+  if (taker !== undefined) return wait(`node ${taker} has taken another volume of its pod`);
+  const step = planAcquisition(lease, local, idleMs);
+  if (step.type !== 'take' || last === local.node || local.isLastGone) return step;
+  // The last holder could go on with the later writes to a sibling.
+  const hasLaterWrites = (one: Lease | undefined) =>
+    lastHolderOf(one) === last && isOpen(one) && stateOf(one) !== 'rolled-back';
+  if (!isOpen(lease) || !siblingsOf(group).some((other) => hasLaterWrites(group.leases.get(other)))) return step;
+  return wait(`the volumes of its pod have no common Lease yet: they wait for node ${last}, until its Node is deleted`);
+}

@@ -1,0 +1,451 @@
+/**
+ * Who may write to a replicated volume. Pure.
+ *
+ * Each volume has a Lease `volume-<name>` in kube-system. Leases change only in the part of the cluster that has a
+ * majority of the registered peers, and each write to one names the version it is based on: so there is one holder, and
+ * one that was passed over learns of it with its next renewal.
+ *
+ * | time since the last renewal | the holder | others |
+ * |---|---|---|
+ * | up to {@link VOLUME_FENCE_MS} | writes | wait |
+ * | from then on | has frozen the containers that write | wait |
+ * | from {@link VOLUME_TAKEOVER_MS} on, after they saw it | – | may take the volume |
+ *
+ * The holder counts from the moment it asked, others from when they saw the answer: whatever the clocks say, it stops
+ * first. Its containers continue if a later renewal succeeds, which proves that nobody had the volume in between.
+ *
+ * A copy takes over only if it provably has every write, or if the volume's owner has accepted the loss.
+ *
+ * The holder is one boot of a machine, and its data must be as new as the Lease says. ADR 48 has the whole protocol.
+ */
+import { rfc3339 } from '../../base/clock.js';
+import type { OwnerReference } from '../../api/object.js';
+import { LAST_HOLDER, lastHolderOf } from '../../api/storage/current-copies.js';
+import {
+  acceptedCopiesOf,
+  COPIED_AT,
+  copiedAtOf,
+  FOLLOWERS,
+  GROUP,
+  INCOMPLETE,
+  isTorn,
+  isUnchanged,
+  LINKS,
+  LOSS_ACCEPTED,
+  STOPPED_AT,
+  UNCHANGED,
+  UNFENCED,
+  writesSince,
+  type LeaseNotes,
+} from '../../api/storage/lease-notes.js';
+import type { Lease } from '../../api/types/coordination-v1.js';
+import { headOf, isOfOtherTerm, lineageText, parseLineage, positionOf, type Lineage } from './lineage.js';
+import { compareNumbers, newestOf, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
+
+export const LEASE_NAMESPACE = 'kube-system';
+const PREFIX = 'volume-';
+export const VOLUME_RENEW_MS = 2_000;
+export const VOLUME_FENCE_MS = 8_000;
+export const VOLUME_TAKEOVER_MS = 12_000;
+/** A quiet Lease may be taken this long after a challenge. Its holder's last proof is from before the challenge. */
+export const VOLUME_CHALLENGE_MS = 10_000;
+/** Nobody can renew without a majority. Once there is one again, the holder gets this long to rejoin and renew. */
+export const VOLUME_GRACE_MS = 8_000;
+
+/** A disk that was rolled back leaves the volume to newer copies for this long. */
+const ROLLED_BACK_MS = 20_000;
+
+/** The snapshot that has all of a volume that was given back. */
+export const FINAL_SNAPSHOT = 'volumes.skein.dev/final-snapshot';
+/**
+ * While the Lease is held, the oldest snapshot from which another machine may take over. Anything newer goes to the
+ * trash when one does.
+ */
+export const LEAST_SNAPSHOT = 'volumes.skein.dev/least-snapshot';
+/** The lineage of the holder's data. A snapshot is recorded here before it leaves the machine. */
+export const LINEAGE = 'volumes.skein.dev/lineage';
+/** `<instance> <renewTime>`. Older releases keep annotations as they are, so it counts only beside that `renewTime`. */
+export const INSTANCE = 'volumes.skein.dev/instance';
+/**
+ * `<renewTime> <least snapshot>`. The holder does not renew the Lease by writes (see `liveness.ts`). It counts only
+ * beside that `renewTime`, and keeps older releases from taking over in the same way as {@link UNFENCED}.
+ */
+export const QUIET = 'volumes.skein.dev/quiet';
+/** The time at which another node or boot asked the holder of a quiet Lease to renew it by a write. */
+export const CHALLENGED = 'volumes.skein.dev/challenged';
+
+export { INCOMPLETE, LAST_HOLDER, lastHolderOf, UNFENCED };
+export { writeLeaseName as leaseNameOf } from '../../api/storage/claims.js';
+export const volumeOfLease = (name: string): string | undefined =>
+  name.startsWith(PREFIX) ? name.slice(PREFIX.length) : undefined;
+
+const noteOf = (lease: Lease | undefined, name: string) => lease?.metadata.annotations?.[name];
+
+export const termOf = (lease: Lease | undefined): number => lease?.spec?.leaseTransitions ?? 0;
+
+/** The snapshot that has all of a volume that was given back. */
+export const finalSnapshotOf = (lease: Lease): SnapshotNumber | undefined => parseNumber(noteOf(lease, FINAL_SNAPSHOT));
+
+/** Empty if the Lease has none, or an older release has begun a term since. */
+export function lineageOf(lease: Lease | undefined): Lineage {
+  const lineage = parseLineage(noteOf(lease, LINEAGE));
+  return lineage.at(-1)?.term === termOf(lease) ? lineage : [];
+}
+
+export const renewedAtOf = (lease: Lease): number => Date.parse(lease.spec?.renewTime ?? '');
+
+/** The boot of the machine that renewed the Lease last. Undefined if an older release did. */
+export function instanceOf(lease: Lease): string | undefined {
+  const [instance, time = ''] = noteOf(lease, INSTANCE)?.split(' ') ?? [];
+  return Date.parse(time) === renewedAtOf(lease) ? instance : undefined;
+}
+
+export const isUnfenced = (lease: Lease): boolean =>
+  instanceOf(lease) !== undefined && noteOf(lease, UNFENCED) !== undefined;
+
+export const isQuiet = (lease: Lease): boolean =>
+  Boolean(lease.spec?.holderIdentity) && Date.parse(noteOf(lease, QUIET)?.split(' ')[0] ?? '') === renewedAtOf(lease);
+
+export const isChallenged = (lease: Lease): boolean => isQuiet(lease) && noteOf(lease, CHALLENGED) !== undefined;
+
+/** The age of such a Lease says nothing about its holder. */
+export const needsChallenge = (lease: Lease): boolean => isQuiet(lease) && !isChallenged(lease);
+
+/** Since when the holder has given no sign of life, by some machine's clock. NaN if it is not known to be silent. */
+export const silentSinceOf = (lease: Lease): number =>
+  isQuiet(lease) ? Date.parse(noteOf(lease, CHALLENGED) ?? '') : renewedAtOf(lease);
+
+/**
+ * How far a Lease is on its way to {@link VOLUME_TAKEOVER_MS}.
+ * @param ageMs for how long this version has been seen.
+ */
+export function idleMsOf(lease: Lease, ageMs: number): number {
+  if (!isQuiet(lease)) return ageMs;
+  return isChallenged(lease) ? ageMs + VOLUME_TAKEOVER_MS - VOLUME_CHALLENGE_MS : 0;
+}
+
+/** A Lease that was `given-up` has no final snapshot, so any copy may take it. */
+export type LeaseState = 'absent' | 'held' | 'unfenced' | 'released' | 'incomplete' | 'rolled-back' | 'given-up';
+
+export function stateOf(lease: Lease | undefined): LeaseState {
+  if (!lease) return 'absent';
+  if (lease.spec?.holderIdentity) return isUnfenced(lease) ? 'unfenced' : 'held';
+  if (!finalSnapshotOf(lease)) return 'given-up';
+  const why = noteOf(lease, INCOMPLETE);
+  return why === undefined ? 'released' : why === 'rolled-back' ? why : 'incomplete';
+}
+
+/** Whether the last holder has neither handed the volume over nor given it up. */
+export const isOpen = (lease: Lease | undefined): boolean =>
+  !['absent', 'released', 'given-up'].includes(stateOf(lease));
+
+/** The snapshot that has all that was ever written, if the volume was released in order. */
+export const handedOverAt = (lease: Lease | undefined): SnapshotNumber | undefined =>
+  lease && stateOf(lease) === 'released' ? finalSnapshotOf(lease) : undefined;
+
+/** As the least snapshot, this lets no copy take over. */
+export const beyond = (term: number): SnapshotNumber => ({ term: term + 1, count: 0 });
+/** This lets any. */
+const ANY: SnapshotNumber = { term: 0, count: 0 };
+
+/** The oldest snapshot from which another machine may go on. */
+export function leastOf(lease: Lease): SnapshotNumber | undefined {
+  if (!lease.spec?.holderIdentity) return finalSnapshotOf(lease);
+  if (isQuiet(lease)) return parseNumber(noteOf(lease, QUIET)?.split(' ')[1]);
+  return parseNumber(noteOf(lease, isUnfenced(lease) ? UNFENCED : LEAST_SNAPSHOT));
+}
+
+const isAtLeast = (newest: SnapshotNumber | undefined, least: SnapshotNumber | undefined): boolean =>
+  compareNumbers(newest ?? ANY, least ?? ANY) >= 0;
+
+/** The newest snapshot that the last holder is known to have had. No snapshot has the count 0. */
+export const newestKnownOf = (lease: Lease): SnapshotNumber | undefined =>
+  newestOf([headOf(lineageOf(lease)), leastOf(lease)].flatMap((one) => (one?.count ? [one] : [])));
+
+export interface Local {
+  readonly node: string;
+  /** Whether there is a volume that was written to here, once. */
+  readonly hasVolume: boolean;
+  readonly snapshots: readonly SnapshotNumber[];
+  /** The lineage stored on this machine's disk. */
+  readonly lineage?: Lineage;
+  /** The pool refuses writes. */
+  readonly isReadOnly?: boolean;
+  /** The data is not on any machine, but where all reach it: a CSI driver's. */
+  readonly isCsi?: boolean;
+  /** Whoever holds it, or gave it back last, is no node of this cluster any more: what only it had is given up. */
+  readonly isLastGone?: boolean;
+  /** The holder is not among the registered peers. */
+  readonly isLastRemoved?: boolean;
+  /**
+   * Containers use the volume as a device. Its writers cannot be identified, so none is stopped, and it is taken over
+   * only from a machine that is no longer a node.
+   */
+  readonly isDevice?: boolean;
+  /** The Lease names this node, but an earlier boot or a clone of this machine renewed it. */
+  readonly isOtherInstance?: boolean;
+  /** For how long this node has been awake and in a majority without a break. */
+  readonly connectedMs?: number;
+  /** For how much longer the holder is expected to boot, after it went down together with this node. */
+  readonly bootingMs?: number;
+  /** Its claim was deleted, and its data goes to the trash. */
+  readonly isReclaimed?: boolean;
+  /** Its owner has chosen that a failover may lose the last writes. */
+  readonly mayLoseWrites?: boolean;
+  /** The other nodes that are listed with a copy, and have not reported it as missing. Undefined if not known. */
+  readonly otherCopies?: readonly string[] | undefined;
+}
+
+export const isMissing = ({ hasVolume, snapshots }: Pick<Local, 'hasVolume' | 'snapshots'>): boolean =>
+  !hasVolume && snapshots.length === 0;
+
+/**
+ * Whether the disk of the last holder lacks a snapshot that it once had: it was restored from an image, or is a clone.
+ */
+export const isRolledBack = (lease: Lease, local: Pick<Local, 'hasVolume' | 'snapshots' | 'isCsi'>): boolean =>
+  !local.isCsi && !isMissing(local) && !isAtLeast(newestOf(local.snapshots), newestKnownOf(lease));
+
+export type Claimed =
+  | { readonly type: 'held' }
+  /** The Lease is to be written; then the volume is made from the snapshot, or used as it is here. */
+  | { readonly type: 'take'; readonly from: SnapshotNumber | undefined }
+  | {
+      readonly type: 'wait';
+      readonly why: string;
+      readonly forMs: number | undefined;
+      /** Nobody else writes, but the data here is too old. */
+      readonly isRolledBack?: true;
+    };
+
+export const wait = (why: string, forMs?: number) => ({ type: 'wait', why, forMs }) as const;
+const AS_IT_IS = { type: 'take', from: undefined } as const;
+
+/** @param idleMs for how long the Lease is known not to have been renewed. */
+export function planAcquisition(lease: Lease | undefined, local: Local, idleMs: number): Claimed {
+  const step = planFor(lease, local, idleMs);
+  return step.type === 'take' && local.isReadOnly
+    ? wait('the volume pool of this machine is read-only or has failed')
+    : step;
+}
+
+function planFor(lease: Lease | undefined, local: Local, idleMs: number): Claimed {
+  if (!lease) return local.hasVolume ? AS_IT_IS : wait('its first machine has not claimed the volume yet');
+  const last = lastHolderOf(lease) ?? '';
+  if (last === local.node) return planReturn(lease, local, idleMs);
+  if (lease.spec?.holderIdentity) {
+    const why = `Volume is already exclusively attached to one node and can't be attached to another: node ${last} holds it`;
+    if (local.isDevice && !local.isLastGone) return wait(why);
+    if (isUnfenced(lease) && !local.isLastRemoved)
+      return wait(`${why}, and keeps it without a majority until it is back or removed (skein peer remove)`);
+    const graceMs = local.isLastGone ? 0 : VOLUME_GRACE_MS - (local.connectedMs ?? Infinity);
+    const leftMs = Math.max(VOLUME_TAKEOVER_MS - idleMs, graceMs);
+    if (leftMs > 0) return wait(why, leftMs);
+  }
+  if (local.isCsi) return AS_IT_IS;
+  const newest = newestOf(local.snapshots);
+  // A disk from before the first snapshot may be all that is left.
+  if (!newest && local.hasVolume && stateOf(lease) === 'given-up') return AS_IT_IS;
+  if (!newest) return wait(`this machine has no copy of the volume, node ${last} had it last`);
+  if (stateOf(lease) === 'rolled-back' && !isAtLeast(newest, newestKnownOf(lease)) && idleMs < VOLUME_TAKEOVER_MS)
+    return wait('another machine may have a newer copy', VOLUME_TAKEOVER_MS - idleMs);
+  const isForeign = isOfOtherTerm(lineageOf(lease), positionOf(local.lineage ?? [], newest));
+  if (isTorn(lease) && !isLoaded(lease, local))
+    return wait(
+      'the copy on this machine is from another instant than the other volumes of its pod: see `skein status`',
+    );
+  const isAccepted = acceptedCopiesOf(lease).includes(local.node);
+  const mayLose = local.mayLoseWrites || isAccepted || stateOf(lease) === 'given-up' || isLoaded(lease, local);
+  if (local.isLastGone && mayLose) return { type: 'take', from: newest };
+  const orCommand = 'it waits for that node, or for `skein volume failover`';
+  if (isForeign || !(isAccepted || isAtLeast(newest, leastOf(lease))))
+    return wait(`the copy on this machine is older than what node ${last} has: ${orCommand}`);
+  if (!mayLose && !hasAllWrites(lease, newest))
+    return wait(`the copy on this machine may lack the last writes of node ${last}: ${orCommand}`);
+  const isExpected = !isAccepted && !local.isLastGone && !local.isLastRemoved && (local.bootingMs ?? 0) > 0;
+  if (lease.spec?.holderIdentity && isExpected)
+    return wait(`the cluster has just started, and node ${last} has the newest data: it gets some minutes to boot`);
+  return { type: 'take', from: newest };
+}
+
+/** Whether a user has loaded an archive here in place of the holder's data: see `ArchiveData.unpacked`. */
+const isLoaded = (lease: Lease, { hasVolume, lineage = [], snapshots }: Local): boolean =>
+  hasVolume && lineage.length === 0 && (newestOf(snapshots)?.term ?? 0) > termOf(lease);
+
+/** Plans the acquisition for the node that the Lease names. */
+function planReturn(lease: Lease, local: Local, idleMs: number): Claimed {
+  if (isMissing(local)) return wait('its data is missing on this machine: the Events of its claim say what to do');
+  const isHeld = Boolean(lease.spec?.holderIdentity);
+  if (isHeld && local.isOtherInstance && idleMs < VOLUME_TAKEOVER_MS)
+    return wait(`an earlier boot or a clone of node ${local.node} holds it`, VOLUME_TAKEOVER_MS - idleMs);
+  const newest = newestOf(local.snapshots);
+  const isOld = isRolledBack(lease, local);
+  const offeredMs = stateOf(lease) === 'rolled-back' ? ROLLED_BACK_MS - idleMs : ROLLED_BACK_MS;
+  if (isOld && (offeredMs > 0 || !local.mayLoseWrites || !isAtLeast(newest, leastOf(lease)))) {
+    const why = 'the data on this machine is older than what it had before: the Events of its claim say more';
+    return { ...wait(why, offeredMs > 0 ? Math.min(offeredMs, VOLUME_RENEW_MS) : undefined), isRolledBack: true };
+  }
+  if (!local.hasVolume) return { type: 'take', from: newest };
+  return isHeld && !local.isOtherInstance && !isOld ? { type: 'held' } : AS_IT_IS;
+}
+
+/** Whether the volume was released with all its data, and this machine has that. */
+function isHandedOver(lease: Lease, { snapshots }: Local): boolean {
+  const final = handedOverAt(lease);
+  return final !== undefined && isAtLeast(newestOf(snapshots), final);
+}
+
+/**
+ * After a failover, all other data of the volume has diverged or is older: only a snapshot of the new term may take
+ * over.
+ */
+export function leastAfterTaking(lease: Lease | undefined, local: Local, term: number): SnapshotNumber | undefined {
+  if (!lease || local.isCsi) return undefined;
+  if (lastHolderOf(lease) === local.node) return leastOf(lease);
+  return isHandedOver(lease, local) ? newestOf(local.snapshots) : { term, count: 0 };
+}
+
+/** What a holder records in its Lease. */
+export interface Tenure {
+  readonly node: string;
+  readonly instance: string;
+  readonly renewTime: string;
+  readonly term: number;
+  readonly lineage: Lineage;
+  readonly least: SnapshotNumber | undefined;
+  readonly isUnfenced: boolean;
+  readonly isQuiet?: boolean;
+  /** The volumes of {@link LINKS}, separated by commas. */
+  readonly links?: string;
+  readonly notes?: LeaseNotes;
+  readonly owner: OwnerReference | undefined;
+}
+
+export function heldLease(lease: Lease, tenure: Tenure): Lease {
+  const { node, instance, renewTime, term, lineage, least, owner, notes = {} } = tenure;
+  const own = [LEAST_SNAPSHOT, LINEAGE, UNFENCED, INCOMPLETE, QUIET, CHALLENGED, LINKS, LOSS_ACCEPTED];
+  const kept = Object.entries({ ...lease.metadata.annotations, ...notes }).filter(
+    ([name, value]) => !own.includes(name) && (value !== '' || !(name in notes)),
+  );
+  const annotations: Record<string, string> = { ...Object.fromEntries(kept), [INSTANCE]: `${instance} ${renewTime}` };
+  if (lineage.length > 0) annotations[LINEAGE] = lineageText(lineage);
+  if (least) annotations[LEAST_SNAPSHOT] = numberText(least);
+  if (tenure.links) annotations[LINKS] = `${renewTime} ${tenure.links}`;
+  const leastText = least ? numberText(least) : '';
+  if (tenure.isUnfenced) annotations[UNFENCED] = leastText;
+  if (tenure.isQuiet) annotations[QUIET] = `${renewTime} ${leastText}`;
+  if (tenure.isUnfenced || tenure.isQuiet) annotations[LEAST_SNAPSHOT] = numberText(beyond(term));
+  return {
+    ...lease,
+    metadata: { ...lease.metadata, annotations, ...(owner ? { ownerReferences: [owner] } : {}) },
+    spec: {
+      ...lease.spec,
+      holderIdentity: node,
+      leaseDurationSeconds: VOLUME_TAKEOVER_MS / 1000,
+      renewTime,
+      ...(lease.spec?.holderIdentity === node ? {} : { acquireTime: renewTime }),
+      leaseTransitions: term,
+    },
+  };
+}
+
+/**
+ * What a write would change in a quiet Lease. Progress of the copies can wait for the next snapshot's write: without
+ * it, the Lease only understates what they have.
+ */
+export function changeOf(
+  lease: Lease,
+  {
+    term,
+    lineage,
+    least,
+    isUnfenced: unfenced,
+    notes = {},
+  }: Pick<Tenure, 'term' | 'lineage' | 'least' | 'isUnfenced' | 'notes'>,
+): 'none' | 'progress' | 'other' {
+  const changed = Object.entries(notes).flatMap(([name, value]) => ((noteOf(lease, name) ?? '') === value ? [] : name));
+  const before = leastOf(lease);
+  const isSameLeast = least && before ? compareNumbers(least, before) === 0 : least === before;
+  const isLaterLeast = Boolean(least?.count && before?.count) && least?.term === before?.term;
+  const isSame =
+    term === termOf(lease) && unfenced === isUnfenced(lease) && lineageText(lineage) === lineageText(lineageOf(lease));
+  const isFirstCopy = changed.includes(COPIED_AT) && copiedAtOf(lease).size === 0;
+  if (!isSame || !(isSameLeast || isLaterLeast) || isFirstCopy || changed.some((name) => name !== COPIED_AT))
+    return 'other';
+  return isSameLeast && changed.length === 0 ? 'none' : 'progress';
+}
+
+export function releasedLease(
+  lease: Lease,
+  final: SnapshotNumber | undefined,
+  incomplete?: 'true' | 'rolled-back',
+): Lease {
+  const lineage = lineageOf(lease);
+  const notes = [GROUP, LINKS, ...(final && !incomplete ? [] : [FOLLOWERS, COPIED_AT, UNCHANGED])];
+  // A volume that is given up for a failover still has to be taken.
+  if (!final) notes.push(LOSS_ACCEPTED);
+  const annotations = {
+    ...Object.fromEntries(Object.entries(lease.metadata.annotations ?? {}).filter(([name]) => notes.includes(name))),
+    [LAST_HOLDER]: lastHolderOf(lease) ?? '',
+    ...(final ? { [FINAL_SNAPSHOT]: numberText(final) } : {}),
+    ...(final && lineage.length > 0 ? { [LINEAGE]: lineageText(lineage) } : {}),
+    ...(incomplete ? { [INCOMPLETE]: incomplete } : {}),
+  };
+  return { ...lease, metadata: { ...lease.metadata, annotations }, spec: { ...lease.spec, holderIdentity: '' } };
+}
+
+/** The oldest snapshot that may replace the holder's failed pool. Undefined if no copy can have one. */
+export function abandonedAt(lease: Lease): SnapshotNumber | undefined {
+  const least = leastOf(lease) ?? ANY;
+  const head = newestKnownOf(lease);
+  return head && isAtLeast(head, least) ? least : undefined;
+}
+
+/** The writes after the head are lost, so a copy that has the head waits for nothing more. */
+export function rolledBackLease(lease: Lease): Lease {
+  const final = abandonedAt(lease) ?? newestKnownOf(lease) ?? leastOf(lease) ?? ANY;
+  const released = releasedLease(lease, final, 'rolled-back');
+  const whole = wholeAt(lease);
+  // The disk has lost nothing that a copy with this snapshot lacks.
+  const annotations = { ...released.metadata.annotations, ...(whole && { [STOPPED_AT]: numberText(whole) }) };
+  return { ...released, metadata: { ...released.metadata, annotations } };
+}
+
+/** A member's own Lease after the release of its group's record. */
+export function releasedMirror(own: Lease, record: Lease, others: string): Lease {
+  const copied = [LAST_HOLDER, FINAL_SNAPSHOT, LINEAGE, INCOMPLETE];
+  const notes = Object.entries(record.metadata.annotations ?? {}).filter(([name]) => copied.includes(name));
+  const annotations = { ...Object.fromEntries(notes), [GROUP]: others, [LINKS]: `${own.spec?.renewTime} ${others}` };
+  const spec = { ...own.spec, holderIdentity: '', leaseTransitions: termOf(record) };
+  return { ...own, metadata: { ...own.metadata, annotations }, spec };
+}
+
+/**
+ * The snapshot that provably has every acknowledged write: it was taken after the writers had ended, or were frozen
+ * until a write that removes the note. {@link UNCHANGED} is no proof, because the writers may have gone on since.
+ */
+function wholeAt(lease: Lease): SnapshotNumber | undefined {
+  const stoppedAt = parseNumber(noteOf(lease, STOPPED_AT));
+  if (!lease.spec?.holderIdentity) return handedOverAt(lease) ?? stoppedAt;
+  const head = headOf(lineageOf(lease));
+  if (!stoppedAt || !head || stoppedAt.term !== termOf(lease)) return undefined;
+  // One more round can begin before the agent has exited. Earlier releases keep the note, but their head moves on.
+  return head.count <= stoppedAt.count + 1 ? stoppedAt : undefined;
+}
+
+export function hasAllWrites(lease: Lease, newest: SnapshotNumber | undefined): boolean {
+  const whole = wholeAt(lease);
+  return whole !== undefined && isAtLeast(newest, whole);
+}
+
+/** Tells users which writes a failover to this node leaves behind. */
+export function leftBehind(lease: Lease, node: string): string {
+  const last = lastHolderOf(lease) ?? '';
+  const writes = writesSince(last, copiedAtOf(lease).get(node), isUnchanged(lease));
+  const text = `Node ${node} continues from its copy, without ${writes}.`;
+  if (stateOf(lease) === 'given-up') return `${text} The data of node ${last} was given up.`;
+  if (stateOf(lease) === 'incomplete')
+    return `${text} Node ${last} keeps those writes in its volume trash, if its pool works again.`;
+  const at = rfc3339(silentSinceOf(lease) || renewedAtOf(lease) || 0);
+  const seen = `Node ${last} ${isChallenged(lease) ? 'was found silent' : 'last renewed its Lease'} at ${at}`;
+  return `${text} ${seen}, and moves those writes to its volume trash when it is back.`;
+}
