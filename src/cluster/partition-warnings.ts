@@ -23,8 +23,8 @@ export function warningExecutor(
   return (transaction, request): WriteReply => {
     const reply = executor(transaction, request);
     // Writes that begin at an API server carry a body; components in this process are notified in other ways.
-    const { body, dryRun } = request as { body?: unknown; dryRun?: boolean };
-    if (body === undefined || dryRun === true || reply.code >= 300) return reply;
+    const fromUser = (request as { body?: unknown }).body !== undefined;
+    if (!fromUser || reply.code >= 300) return reply;
     const missing = [...outOfReach()];
     if (missing.length === 0) return reply;
     const text =

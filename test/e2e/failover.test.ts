@@ -1,5 +1,6 @@
 /** Peers that die, are cut off or split: what goes on, how soon, and what is recovered afterwards. */
 import assert from 'node:assert/strict';
+import { must } from './harness/command.js';
 import type { Answer, Api, Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
 import { describeGets, HttpLoad } from './harness/http-load.js';
@@ -231,6 +232,10 @@ describe('a cluster of three loses peers', function () {
         return warning.includes('unreachable') && missing.every((name) => warning.includes(name));
       });
     }
+    const grant = cluster
+      .agent(1)
+      .skein('access', 'grant', namespace, '-p', namespace, '--kubeconfig', cluster.kubeconfig);
+    assert.match(await must(grant.program, grant.args, { env: grant.env }), /token:/, 'that warning stops no grant');
     await eventually('the node on its own says so', 20_000, async () => {
       const { body } = await sides.right.send('GET', '/api/v1/nodes/h3');
       const conditions = (body as { status: { conditions: { type: string; status: string }[] } }).status.conditions;

@@ -132,7 +132,8 @@ async function confineAll(namespaces: readonly string[], flags: ConnectionFlags,
   const warnings: string[] = [];
   const { client } = await connect(flags, context, { onWarning: (text) => warnings.push(text) });
   for (const name of namespaces) await tryConfining(client, name);
-  if (warnings.length > 0)
+  // The API also warns of other things, such as peers that are away.
+  if (warnings.some((text) => text.includes('existing pods')))
     throw new CliError(
       `these pods could not start again if the project were confined:\n  ${warnings.join('\n  ')}\n` +
         'Change them, or add --privileged if the holder may be root on every node',
