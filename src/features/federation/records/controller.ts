@@ -2,12 +2,13 @@
  * Keeps the DNS records of a protected namespace's hosts pointing at this cluster while it is their home. It never
  * deletes a host.
  */
+import { HOST_RECORD, recordedOwners } from '../../../api/gateway/host-record.js';
 import { ServiceGroup, type Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
 import { isServing, PROTECTIONS } from '../../../api/federation/protection.js';
 import { GATEWAYS, GRPCROUTES, HTTPROUTES, TLSROUTES } from '../../../api/gateway/resources.js';
 import type { Stored } from '../../../api/object.js';
-import { INGRESSES, NODES, SECRETS, SERVICES } from '../../../api/resource.js';
+import { INGRESSES, NODES, SECRETS, SERVICES, CONFIGMAPS } from '../../../api/resource.js';
 import type { Secret } from '../../../api/types/core-v1.js';
 import type { AnyRoute } from '../../../api/types/gateway-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -68,6 +69,8 @@ function recordsController(environment: Environment, network: DnsNetwork, provid
   const ingresses = new Informer(environment, INGRESSES);
   const services = new Informer(environment, SERVICES);
   const nodes = new Informer(environment, NODES);
+  const fieldSelector = `metadata.name=${HOST_RECORD.name}`;
+  const record = new Informer(environment, CONFIGMAPS, { namespace: HOST_RECORD.namespace, fieldSelector });
   // These informers are not awaited, because a cluster may lack their definitions.
   const gateways = new Informer(environment, GATEWAYS);
   const routes = [HTTPROUTES, GRPCROUTES, TLSROUTES].map((resource) => new Informer<AnyRoute>(environment, resource));
@@ -77,7 +80,7 @@ function recordsController(environment: Environment, network: DnsNetwork, provid
   const controller = new Controller(environment, {
     name: 'dns-records',
     workers: 4,
-    waitFor: [protections, ingresses, services, nodes],
+    waitFor: [protections, ingresses, services, nodes, record],
     reconcile,
   });
   const wake = ({ metadata }: Stored) => {
@@ -87,7 +90,7 @@ function recordsController(environment: Environment, network: DnsNetwork, provid
   const wakeAll = () => protections.list().forEach(wake);
   for (const informer of [protections, ingresses, services, ...routes])
     informer.addHandler({ onUpsert: wake, onDelete: wake });
-  gateways.addHandler({ onUpsert: wakeAll });
+  for (const informer of [gateways, record]) informer.addHandler({ onUpsert: wakeAll });
 
   async function reconcile(namespace: string, signal: AbortSignal): Promise<ReconcileResult | void> {
     const protection = protections.get('', namespace);
@@ -108,6 +111,7 @@ function recordsController(environment: Environment, network: DnsNetwork, provid
       routes: routes.flatMap((informer) => informer.list()),
       services: services.list(namespace),
       nodes: nodes.list(),
+      owners: recordedOwners(record.list()[0]),
     });
     const zones = new Map<DnsProvider, DnsZone>();
     const next = new Map<string, Attempt>();
@@ -149,7 +153,7 @@ function recordsController(environment: Environment, network: DnsNetwork, provid
     return { requeueAfterMs: Math.min(CHECK_MS, ...waits) };
   }
 
-  const informers = [protections, ingresses, services, nodes, gateways, ...routes];
+  const informers = [protections, ingresses, services, nodes, record, gateways, ...routes];
   return { service: new ServiceGroup('dns-records', [...informers, controller], log), wakeAll };
 }
 

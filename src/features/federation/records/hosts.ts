@@ -1,6 +1,7 @@
 /** The host names of a namespace, and the addresses at which this cluster serves them. Pure. */
 import { parseAddress, type IpAddress } from '../../../base/ip-address.js';
 import { hostOwners } from '../../../api/gateway/host-owners.js';
+import type { HostOwners } from '../../../api/gateway/host-record.js';
 import type { KubeObject } from '../../../api/object.js';
 import type { Node, Service } from '../../../api/types/core-v1.js';
 import type { AnyRoute, Gateway } from '../../../api/types/gateway-v1.js';
@@ -18,12 +19,13 @@ export interface Exposed {
   readonly routes: readonly AnyRoute[];
   readonly services: readonly Service[];
   readonly nodes: readonly Node[];
+  readonly owners?: HostOwners | undefined;
 }
 
 /** Returns only hosts that already have an address and belong to no other namespace. */
 export function hostsOf(namespace: string, exposed: Exposed): Map<string, IpAddress[]> {
   const { ingresses, gateways, routes, services, nodes } = exposed;
-  const mayUse = hostOwners(ingresses, gateways, routes);
+  const mayUse = hostOwners(ingresses, gateways, routes, exposed.owners);
   const published = publishedAddresses(nodes);
   const hosts = new Map<string, IpAddress[]>();
   const add = (names: readonly (string | undefined)[], given: readonly (string | undefined)[]) => {

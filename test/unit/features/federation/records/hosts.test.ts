@@ -48,3 +48,18 @@ describe("the addresses in a protected namespace's DNS record", () => {
     assert.deepEqual(recordFor(['10.0.0.1'], peer, node({}, '10.0.0.1', '192.0.2.9')), ['192.0.2.1', '192.0.2.9']);
   });
 });
+
+describe('the hosts of a protected namespace', () => {
+  it('leave out a name that is recorded for another, also while nothing serves it', () => {
+    const service: Service = {
+      metadata: {
+        namespace: 'shop',
+        annotations: { 'external-dns.alpha.kubernetes.io/hostname': 'shop.test, bank.test' },
+      },
+      status: { loadBalancer: { ingress: [{ ip: '192.0.2.80' }] } },
+    };
+    const owners = new Map([['bank.test', { namespace: 'bank', sharedWith: [] }]]);
+    const exposed = { ingresses: [], gateways: [], routes: [], services: [service], nodes: [], owners };
+    assert.deepEqual([...hostsOf('shop', exposed).keys()], ['shop.test']);
+  });
+});
