@@ -1,5 +1,5 @@
 /** How the API shows pods that sleep while they are idle (ADR 77). */
-import { parseDuration } from '../duration.js';
+import { durationNanos } from '../duration.js';
 import type { ContainerStatus, Pod, Probe } from '../types/core-v1.js';
 
 /** The annotation of a pod that says after how long without traffic its containers stop. */
@@ -26,7 +26,7 @@ export const MAX_HELD_PACKETS = 256;
 /** In milliseconds; undefined for a text that breaks {@link SLEEP_AFTER_RULE}. */
 export function parseSleepAfter(text: string | undefined): number | undefined {
   if (text === undefined || text.length > 32) return undefined;
-  const ms = parseDuration(text) ?? 0;
+  const ms = (durationNanos(text) ?? 0) / 1e6;
   return ms >= MIN_SLEEP_AFTER_MS ? ms : undefined;
 }
 
