@@ -25,7 +25,7 @@ jobs:
       - run: >-
           docker run --rm --init --privileged --cgroupns=host
           -v "$PWD:/checkout:ro" -v /dev:/dev -v /lib/modules:/lib/modules:ro -v /var/lib/skein-lab -v /var/tmp -v /tmp
-          node:20-bookworm sh -c 'cp -R /checkout /skein && /skein/.ci/run'
+          node:26-bookworm sh -c 'cp -R /checkout /skein && /skein/.ci/run'
 
   package:
     runs-on: ubuntu-latest
@@ -36,7 +36,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - run: npm pack
       - uses: actions/upload-artifact@v4
         with:
@@ -56,7 +56,7 @@ jobs:
     steps:
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - uses: actions/download-artifact@v4
         with:
           name: package

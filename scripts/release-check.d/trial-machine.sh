@@ -98,10 +98,9 @@ await() {
   done
 }
 
-# npm makes its folder with the first package. Debian 12's Node.js is too old: people have this machine's, or its like, instead.
+# npm makes its folder with the first package. Debian's Node.js is too old: people have this machine's, or its like, instead.
 give_npm() {
   mkdir -p "$1/lib/node_modules"
-  [ "$debian" = 12 ] || return 0
   cp "$(readlink -f "$(command -v node)")" "$1/bin/node"
   cp -R "$(npm root --global)/npm" "$1/lib/node_modules/"
   ln -s ../lib/node_modules/npm/bin/npm-cli.js "$1/bin/npm"

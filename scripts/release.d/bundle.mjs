@@ -89,7 +89,7 @@ const besides = {
   },
 };
 
-/** An `import` of it evaluates all that it exports, from Node.js 22 on a whole client of WebSockets; `require` leaves that until it is used. */
+/** An `import` of it evaluates all that it exports, even a whole client of WebSockets; `require` leaves that until it is used. */
 const lazyHttp = {
   name: 'lazy-http',
   setup({ onLoad, onResolve }) {
@@ -104,7 +104,7 @@ const lazyHttp = {
 const options = {
   bundle: true,
   platform: 'node',
-  target: 'node20',
+  target: 'node26',
   // Names of classes and functions are seen in logs and metrics.
   minifySyntax: true,
   minifyWhitespace: true,

@@ -4,15 +4,15 @@ import { join } from 'node:path';
 
 const PACKAGES = {
   // src/store/crdt reads and writes its document format, and uses its backend.
-  '@automerge/automerge': '3.5.0',
+  '@automerge/automerge': '3.6.0',
   // src/p2p/libp2p/batched-sends.ts replaces `sendData` and `sendWindowUpdate` of their streams.
-  '@libp2p/noise': '17.0.3',
-  '@libp2p/tcp': '11.0.30',
+  '@libp2p/noise': '17.0.17',
+  '@libp2p/tcp': '11.0.37',
   '@libp2p/utils': '7.4.9',
-  '@libp2p/yamux': '8.0.3',
+  '@libp2p/yamux': '8.0.16',
 };
 /** src/platform/host/frugal-memory.ts sets V8 flags for a witness; they change between major versions. */
-const NODE_MAJOR = '24';
+const NODE_MAJOR = '26';
 
 export function checkPatchedVersions(root) {
   const read = (path) => readFileSync(join(root, path), 'utf8');

@@ -7,7 +7,6 @@
  * ```
  */
 import { majorityState, majorityView } from '../cluster/majority-state.js';
-import '../base/polyfill.js';
 import { lookup } from 'node:dns/promises';
 import { hostname } from 'node:os';
 import { systemClock } from '../base/clock.js';

@@ -3,12 +3,10 @@
  * of two machines still has a majority when one is gone. It serves no API, runs no pods, and cannot read what is
  * secret.
  */
-import '../base/polyfill.js';
 import { join } from 'node:path';
 import { witnessVersion } from '../api/features/version.js';
 import { packageVersion } from '../platform/host/package-version.js';
 import { systemClock } from '../base/clock.js';
-import { deferred } from '../base/deferred.js';
 import { makeDirectories } from '../base/directories.js';
 import { ServiceGroup } from '../base/lifecycle.js';
 import { errorText } from '../base/log.js';
@@ -71,7 +69,7 @@ export async function runWitness(config: AgentConfig, { signal, onProgress, onRe
     },
     { ...replicaSettings({ ...config, ...FRUGAL }, false), logFrames: LOG_FRAMES, replies: REPLIES, packs: true },
   );
-  const failure = deferred<never>();
+  const failure = Promise.withResolvers<never>();
   failure.promise.catch(() => undefined);
   replica.subscribe({
     onFailure: (error) => failure.reject(new Error(`the disk failed: ${errorText(error)}`, { cause: error })),

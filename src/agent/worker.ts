@@ -6,7 +6,6 @@
  * identity -> link to a peer -> mirror -> node
  * ```
  */
-import '../base/polyfill.js';
 import { systemClock } from '../base/clock.js';
 import { systemRandom } from '../base/random.js';
 import { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';

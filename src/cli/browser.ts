@@ -6,7 +6,6 @@ import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { deferred } from '../base/deferred.js';
 import type { CliContext } from './context.js';
 
 /** How long a browser may take to start. */
@@ -18,7 +17,7 @@ export async function openInBrowser(address: string, { env, clock }: CliContext)
   // Browsers refuse to run as root.
   if (!hasScreen || process.getuid?.() === 0) return false;
   const path = `/${randomBytes(16).toString('hex')}`;
-  const came = deferred<boolean>();
+  const came = Promise.withResolvers<boolean>();
   const server = createServer((request, response) => {
     if (request.url !== path) {
       response.writeHead(404).end();

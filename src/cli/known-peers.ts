@@ -65,8 +65,9 @@ export function failoverFor(credentials: Credentials, context: CliContext): Peer
   const { preferred: last, ...remembered } = read(file) ?? {};
   let preferred = last && last.untilMs > clock.nowMs() ? last : undefined;
   // Under sudo, the files would be root's in the home directory of another user.
-  const remember = (peers: Peers | undefined) =>
-    void (peers && env['SUDO_UID'] === undefined && write(file, { ...peers, preferred }));
+  const remember = (peers: Peers | undefined) => {
+    if (peers && env['SUDO_UID'] === undefined) write(file, { ...peers, preferred });
+  };
   const failover: PeerFailover = new PeerFailover(
     {
       clock,

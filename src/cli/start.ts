@@ -1,4 +1,3 @@
-import '../base/polyfill.js';
 import { constants, homedir } from 'node:os';
 import { systemClock, type Cancel } from '../base/clock.js';
 import { run } from './program.js';

@@ -18,7 +18,6 @@ import { pipeline } from 'node:stream/promises';
 import type { SecureContext } from 'node:tls';
 import { parseJson } from '../base/json.js';
 import { abortReason, type Clock } from '../base/clock.js';
-import { deferred, type Deferred } from '../base/deferred.js';
 import { ApiError, timeout, type Status, type StatusReason } from '../api/errors.js';
 import { IDEMPOTENCY_KEY, parsePeers, PEERS_HEADER, REPEATED_HEADER } from '../api/skein/client-failover.js';
 import { trusting } from '../base/ca-bundle.js';
@@ -151,7 +150,7 @@ export class HttpConnection {
   private closings = 0;
   private running = 0;
   /** Requests wait here and not in the HTTP agent's own queue, whose requests would reconnect after {@link close}. */
-  private readonly waiting: Deferred<void>[] = [];
+  private readonly waiting: PromiseWithResolvers<void>[] = [];
 
   /** Throws a `TypeError` for a server that is no http(s) URL. Opens nothing. */
   constructor(
@@ -193,7 +192,7 @@ export class HttpConnection {
     const ms = call.timeoutMs ?? this.limits.requestTimeoutMs;
     if (this.running < (this.options.maxRequests ?? Infinity)) this.running++;
     else {
-      const turn = deferred();
+      const turn = Promise.withResolvers<void>();
       this.waiting.push(turn);
       await turn.promise;
     }

@@ -10,7 +10,6 @@
  */
 import { backoffMs } from '../base/backoff.js';
 import type { Cancel, Clock } from '../base/clock.js';
-import { deferred } from '../base/deferred.js';
 import type { Service } from '../base/lifecycle.js';
 import { errorText, type Logger } from '../base/log.js';
 import { WorkSlices } from '../base/work-slices.js';
@@ -67,7 +66,7 @@ export class Informer<T extends KubeObject> implements Service, Lister<Stored<T>
   private readonly objects = new Map<string, Stored<T>>();
   private readonly indexes: ReadonlyMap<string, ObjectIndex<Stored<T>>>;
   private readonly handlers: InformerHandler<T>[] = [];
-  private readonly firstSync = deferred();
+  private readonly firstSync = Promise.withResolvers<void>();
   private readonly abort = new AbortController();
   private running: Promise<void> | undefined;
   private isSynced = false;

@@ -6,7 +6,6 @@
  * {@link TenantWork} opens them. An owner reference to another namespace therefore finds nothing.
  */
 import type { KubeObject, Stored } from '../api/object.js';
-import { groupBy } from '../base/group-by.js';
 import { errorText, type Logger } from '../base/log.js';
 import type { Informer } from './informer.js';
 import { unsupervised, type Supervisor, type WorkItem } from './supervisor.js';
@@ -18,7 +17,7 @@ export interface Sealed<T> {
 }
 
 export const sealed = <T extends KubeObject>(objects: readonly T[]): Sealed<T> => ({
-  [BY_NAMESPACE]: groupBy(objects, ({ metadata }) => metadata.namespace ?? ''),
+  [BY_NAMESPACE]: Map.groupBy(objects, ({ metadata }) => metadata.namespace ?? ''),
 });
 
 /** An informer's handlers are supervised already, and its lookups name what they want. */

@@ -108,7 +108,8 @@ export class GitSource {
       const entries = Object.entries(changes(keysIn(object)));
       const data = Object.fromEntries(entries.map(([key, value]) => [key, Buffer.from(value).toString('base64')]));
       try {
-        return void (await this.client.update(SECRETS, { ...object, data: { ...object.data, ...data } }));
+        await this.client.update(SECRETS, { ...object, data: { ...object.data, ...data } });
+        return;
       } catch (error) {
         if (!isConflict(error) || attempt === 5) throw error;
       }

@@ -13,7 +13,6 @@ import { ClassicLevel } from 'classic-level';
 import { errorText, silentLogger, type Logger } from '../base/log.js';
 import { meterMemory, shareOf } from '../base/memory-budget.js';
 import { systemClock, type Clock } from '../base/clock.js';
-import { deferred, type Deferred } from '../base/deferred.js';
 import { WorkSlices } from '../base/work-slices.js';
 import { DiskCorrupt, DiskUnavailable, type Disk, type DiskOperation } from './disk.js';
 import { isNoRoom, plainError } from './level/errors.js';
@@ -28,7 +27,7 @@ export { markOf } from './level/mark.js';
 interface Group {
   readonly operations: DiskOperation[];
   sync: boolean;
-  readonly done: Deferred<void>;
+  readonly done: PromiseWithResolvers<void>;
 }
 
 /** Number of the newest batch: a key that each of them writes. */
@@ -142,7 +141,7 @@ export class LevelDisk implements Disk {
 
   /** Writes one batch at a time: LevelDB runs batches on a thread pool, where a later one could overtake. */
   write(operations: readonly DiskOperation[], options: { readonly sync: boolean }): Promise<void> {
-    this.next ??= { operations: [], sync: false, done: deferred() };
+    this.next ??= { operations: [], sync: false, done: Promise.withResolvers<void>() };
     const group = this.next;
     for (const operation of operations) group.operations.push(operation);
     group.sync ||= options.sync;

@@ -119,7 +119,7 @@ export class Transaction implements WriteTransaction {
 
   put(key: ObjectKey, object: KubeObject): KubeObject {
     const revision = this.nextRevision++;
-    // On Node.js 20, adding a field after a spread gives each object its own hidden class, which slows all readers.
+    // In V8, adding a field after a spread can give each object its own hidden class, which slows all readers.
     const metadata = Object.assign({}, object.metadata, { resourceVersion: String(revision) });
     const stored = freezeObject({ ...object, metadata });
     const name = keyString(key);

@@ -132,7 +132,9 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
         await nfs.unexport(volume);
         await replicated.forget(volume, disposal);
       },
-      needCopies: async () => void (await pool.btrfs()),
+      needCopies: async () => {
+        await pool.btrfs();
+      },
       fill: (volume, bytes, source) => replicated.userSnapshots.fill(volume, bytes, source),
     },
     nodeName,

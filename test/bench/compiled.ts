@@ -32,7 +32,7 @@ export async function compiled(name: string, beside = import.meta.url): Promise<
     bundle: true,
     packages: 'external',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     format: 'esm',
     logLevel: 'warning',
     plugins: [placed],

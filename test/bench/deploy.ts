@@ -127,7 +127,10 @@ async function enginesRound(swarm: Swarm): Promise<number> {
 async function run(context: Context): Promise<Figure[]> {
   // As on a machine of today, where containerd makes containers by crun if it is there.
   process.env['SKEIN_LAB_ONE_CGROUP'] = '1';
-  context.defer(() => Promise.resolve(void delete process.env['SKEIN_LAB_ONE_CGROUP']));
+  context.defer(() => {
+    delete process.env['SKEIN_LAB_ONE_CGROUP'];
+    return Promise.resolve();
+  });
   const cluster = await openCluster(context);
   const swarm = new Swarm(cluster.lab, HOSTS);
   const containerds = new HostContainerds(cluster.lab, HOSTS);

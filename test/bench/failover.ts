@@ -123,7 +123,9 @@ async function run(context: Context): Promise<Figure[]> {
   const cluster = await openCluster(context);
   let turn = 0;
   const tag = () => `write-${turn}`;
-  const renew = () => void turn++;
+  const renew = () => {
+    turn++;
+  };
   const skein = await repeated(context, skeinSubject(cluster, tag), cluster, renew);
   await stopAgents(cluster);
 

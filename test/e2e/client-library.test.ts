@@ -70,7 +70,9 @@ describe('the JavaScript client library', function () {
       informer.on(verb, ({ metadata, data }) => void seen.push(`${verb} ${metadata?.name} ${data?.['a']}`));
     }
     let failures = 0;
-    informer.on('error', () => void failures++);
+    informer.on('error', () => {
+      failures++;
+    });
     await informer.start();
     const metadata = { name: 'informed', labels: { watched: 'yes' } };
     const made = await core.createNamespacedConfigMap({ namespace: NAMESPACE, body: { metadata, data: { a: '1' } } });

@@ -127,7 +127,7 @@ describe('a cluster of three loses peers', function () {
     const cutMs = Date.now();
     const nodes = survivors.map((host) => `h${host}`);
     const [reacted, { tookMs }] = await Promise.all([
-      reactions(await apisOf(survivors), pods),
+      apisOf(survivors).then((apis) => reactions(apis, pods)),
       eventually('three replicas run on the survivors', 60_000, async () => {
         return (await cluster.readyPods(first, 'default', 'app%3Dweb', nodes)).length === 3;
       }),

@@ -90,7 +90,9 @@ describe('what the containers of Compose projects see', function () {
     await cluster.agent(2).kill();
     await cluster.agent(2).start();
     // The agent has taken the pod over once it runs a command in it.
-    await soon(async () => void (await cluster.kubectlMust(1, ['-n', name, 'exec', before.pod, '--', 'true'])));
+    await soon(async () => {
+      await cluster.kubectlMust(1, ['-n', name, 'exec', before.pod, '--', 'true']);
+    });
     await prints(name, 'indexer', script, 'books');
     assert.deepEqual(await containerOf(name, 'indexer'), before);
   });

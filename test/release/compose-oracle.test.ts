@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { stringify } from 'yaml';
 import { ComposeError } from '../../src/compose/problems.js';
 import { comparable, DIRECTORY, ownAnswer, type Json, type Sample } from '../unit/compose/project.js';
@@ -129,7 +129,7 @@ describe('the Compose reader and Docker Compose', function () {
     const line = fc
       .tuple(some('', ' ', 'export '), some('A', 'B', 'c.d'), some('=', ' = ', ': '), value, some('', ' ', ' # note'))
       .map(([start, name, separator, [mark, text], end]) => start + name + separator + mark + text + mark + end);
-    check(fc.array(line, { minLength: 1, maxLength: 3 }), (lines) => ({
+    return check(fc.array(line, { minLength: 1, maxLength: 3 }), (lines) => ({
       env: ENV,
       files: { 'compose.yaml': 'services: {web: {image: web, env_file: a.env}}', 'a.env': lines.join('\n') },
     }));

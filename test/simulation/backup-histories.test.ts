@@ -115,7 +115,9 @@ async function runHistory(seed: number, seen: Map<string, number>): Promise<void
   const explained = new Set<unknown>();
   const log = {
     ...silentLogger,
-    info: (_: string, fields?: Record<string, unknown>) => void (fields?.['reason'] && explained.add(fields['backup'])),
+    info: (_: string, fields?: Record<string, unknown>) => {
+      if (fields?.['reason']) explained.add(fields['backup']);
+    },
   };
   for (const name of ['n0', 'n1', 'n2']) world.nodes.set(name, true);
   const retention = { last: random.int(3), hourly: random.int(2) };

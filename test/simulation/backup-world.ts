@@ -130,7 +130,10 @@ export class BackupWorld implements BackupActions {
           this.removals++;
           this.snapshots = this.snapshots.filter(({ id }) => !ids.includes(id));
         }),
-      prune: () => step('prune', () => void this.removals++),
+      prune: () =>
+        step('prune', () => {
+          this.removals++;
+        }),
     };
     return Promise.resolve(target as OpenTarget);
   }

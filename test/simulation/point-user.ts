@@ -20,8 +20,8 @@ export class PointUser {
     clock.interval(250, () => this.check());
     return clock.interval(3_000, () => {
       // A peer may have an outdated view of who the writer is, so every machine is asked.
-      const act = random.int(12) === 0 ? 'rewind' : 'take';
-      for (const machine of this.world.machines) if (machine.isAwake) this[act](machine).catch(() => undefined);
+      const act = random.int(12) === 0 ? this.rewind.bind(this) : this.take.bind(this);
+      for (const machine of this.world.machines) if (machine.isAwake) act(machine).catch(() => undefined);
     });
   }
 

@@ -9,7 +9,6 @@
  */
 import { setImmediate as afterMicrotasks } from 'node:timers';
 import { abortReason, type Cancel, type Clock } from '../../src/base/clock.js';
-import { deferred } from '../../src/base/deferred.js';
 
 /**
  * The shortest wait, in milliseconds. Whoever waits for the rest of a time finds it over afterwards; a rest too small
@@ -98,7 +97,7 @@ export class SimClock implements Clock {
   async run(until: number | (() => boolean), options: RunOptions = {}): Promise<void> {
     if (this.running) throw new Error('the simulated clock is already running');
     this.running = true;
-    const done = deferred();
+    const done = Promise.withResolvers<void>();
     const endMs = this.elapsedMs + (typeof until === 'number' ? until : (options.limitMs ?? 60_000));
     const lastEvent = this.eventCount + (options.limitEvents ?? 50_000_000);
     const fail = (why: string) => done.reject(new Error(`${options.what ?? 'simulation'}: ${why}`));

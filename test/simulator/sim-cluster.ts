@@ -12,7 +12,6 @@ import { createPeerNetwork } from '../../src/cluster/peer-network.js';
 import { WitnessSeal } from '../../src/cluster/witness/witness-seal.js';
 import { KindRegistry } from '../../src/api/schema/registry.js';
 import type { Cancel } from '../../src/base/clock.js';
-import { deferred } from '../../src/base/deferred.js';
 import { silentLogger, type LogFields, type Logger } from '../../src/base/log.js';
 import type { Service } from '../../src/base/lifecycle.js';
 import { noMetrics } from '../../src/base/metrics.js';
@@ -252,7 +251,7 @@ export class SimPeer {
     const { options } = cluster;
     const process = options.process?.(parts) ?? replicaProcess(parts, options, cluster.policies);
     const { membership, replica } = process;
-    const ended = deferred();
+    const ended = Promise.withResolvers<void>();
     const life: Life = {
       number: ++this.lives,
       clock,

@@ -5,7 +5,6 @@
  * after a crash and find what survived.
  */
 import type { Clock } from '../../src/base/clock.js';
-import { deferred, type Deferred } from '../../src/base/deferred.js';
 import type { Random } from '../../src/base/random.js';
 import type { Disk, DiskOperation } from '../../src/store/disk.js';
 
@@ -36,7 +35,7 @@ export class SimDisk {
   private underWay: readonly DiskOperation[] | undefined;
   private begun = 0;
   /** Ends when there is room again. */
-  private room: Deferred<void> | undefined;
+  private room: PromiseWithResolvers<void> | undefined;
   private onWaiting: ((why: Error | undefined) => void) | undefined;
 
   constructor(
@@ -139,7 +138,7 @@ export class SimDisk {
 
   /** No room is left, from now on: writes wait until {@link free}. */
   fill(): void {
-    this.room ??= deferred();
+    this.room ??= Promise.withResolvers<void>();
   }
 
   free(): void {

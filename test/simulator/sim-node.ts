@@ -69,7 +69,9 @@ export function createSimNode(
       pool,
       claims,
       volumes,
-      forget: async (volume, disposal) => void (await trash.put(volume, disposal)),
+      forget: async (volume, disposal) => {
+        await trash.put(volume, disposal);
+      },
       needCopies: () => Promise.reject(new Error('nothing is copied in a simulation')),
       fill: () => Promise.reject(new Error('nothing is copied in a simulation')),
     },

@@ -8,7 +8,6 @@ import type { KubeObject, Stored } from '../../src/api/object.js';
 import type { ResourceRef } from '../../src/api/resource.js';
 import { workerUser, type WorkerName } from '../../src/api/workers/nodes.js';
 import type { Clock } from '../../src/base/clock.js';
-import { deferred } from '../../src/base/deferred.js';
 import type { Client } from '../../src/client/client.js';
 import { requirementsOf, requireAllowed } from '../../src/control/apiserver/http/access.js';
 import type { RouteCall } from '../../src/control/apiserver/http/routes.js';
@@ -142,7 +141,7 @@ export class SimWorkerConnection implements Client {
 
   private async call<T>(serve: (api: WorkerApi) => Promise<T>): Promise<T> {
     const { worker, peer } = this.route;
-    const answer = deferred<T>();
+    const answer = Promise.withResolvers<T>();
     const broken = () => answer.reject(serviceUnavailable('the connection broke'));
     if (this.isClosed) broken();
     else if (peer)
@@ -186,7 +185,7 @@ export class SimWorkerConnection implements Client {
       getPeerCertificate: () => ({ subject: { CN: name, O: groups } }),
     };
     const begun = this.call(({ handlers }) => {
-      const head = deferred();
+      const head = Promise.withResolvers<void>();
       Object.assign(response, { writeHead: () => undefined, flushHeaders: () => head.resolve() });
       const served = handlers.feed({ request: { socket }, response, upload } as unknown as RouteCall);
       return Promise.race([head.promise, served]);

@@ -11,7 +11,6 @@ import type { Node } from '../../src/api/types/core-v1.js';
 import { CA_ANNOTATION } from '../../src/api/workers/nodes.js';
 import { workerIdOfKey, type FeedInfo, type Layer, type WorkerJoinReply } from '../../src/api/workers/protocol.js';
 import type { Clock } from '../../src/base/clock.js';
-import { deferred, type Deferred } from '../../src/base/deferred.js';
 import { noMetrics } from '../../src/base/metrics.js';
 import { seededRandom, type Random } from '../../src/base/random.js';
 import { Controller } from '../../src/client/controller.js';
@@ -49,7 +48,7 @@ interface Identity {
 
 interface Life {
   readonly clock: PeerClock;
-  readonly ended: Deferred<void>;
+  readonly ended: PromiseWithResolvers<void>;
   link?: PeerConnection;
   keeper?: TrashKeeper;
   node?: SimNode['parts'] & { readonly client: WorkerClient };
@@ -110,7 +109,7 @@ export class SimWorker {
     if (this.life) throw new Error(`${this.id} is running`);
     this.world.machine.powered = true;
     if (!this.identity) return;
-    const life = { clock: this.world.sim.clock.skewed(this.offsetMs), ended: deferred() };
+    const life = { clock: this.world.sim.clock.skewed(this.offsetMs), ended: Promise.withResolvers<void>() };
     this.life = life;
     await Promise.race([this.run(life, this.identity), life.ended.promise]);
   }
@@ -140,7 +139,7 @@ export class SimWorker {
     const base = { clock, random: this.random, log: sim.logger(this.id), metrics: noMetrics };
     const mirror = new Mirror(this.id);
     const hasCopy = this.restore(mirror, clock);
-    const synced = deferred();
+    const synced = Promise.withResolvers<void>();
     const self = { clock, gone: life.ended.promise, name: this.id, address: machine.address };
     const link: PeerConnection = new PeerConnection({
       ...base,
@@ -174,7 +173,9 @@ export class SimWorker {
       },
       this.id,
     );
-    mirror.listen(NODES.resource, (node) => void (node?.metadata.name === this.id && heartbeat.changed()));
+    mirror.listen(NODES.resource, (node) => {
+      if (node?.metadata.name === this.id) heartbeat.changed();
+    });
     for (const service of [link, credentials.controller, heartbeat]) await service.start();
     await Promise.race([synced.promise, ...(hasCopy ? [clock.sleep(PATIENCE_MS)] : [])]);
     const settings = { nodeName: this.id, trashMs, isCurrent: () => !mirror.isCatchingUp };

@@ -2,7 +2,8 @@
  * Linked clusters in one process: real links with real TLS on loopback, each cluster with its own CA. The API is a `MemoryClient`
  * unless one is given, and the peers of a cluster meet in memory.
  */
-import { Duplex, PassThrough } from 'node:stream';
+import { type Duplex, PassThrough } from 'node:stream';
+import { duplexOf } from '../../src/base/duplex.js';
 import { systemClock, type Clock } from '../../src/base/clock.js';
 import { ServiceGroup } from '../../src/base/lifecycle.js';
 import { silentLogger, type Logger } from '../../src/base/log.js';
@@ -61,7 +62,7 @@ class MemoryMesh {
         if (!handler) return Promise.reject(new Error('not connected'));
         const [there, back] = [new PassThrough(), new PassThrough()];
         const end = (writable: PassThrough, readable: PassThrough) =>
-          Duplex.from({ writable, readable }).on('error', () => undefined);
+          duplexOf({ writable, readable }).on('error', () => undefined);
         handler(id, end(back, there));
         return Promise.resolve(end(there, back));
       },

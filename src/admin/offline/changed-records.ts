@@ -4,7 +4,6 @@ import { BACKUP_ANNOTATION } from '../../api/backups/resources.js';
 import type { KubeObject } from '../../api/object.js';
 import { applyMergePatch } from '../../api/patch/merge.js';
 import { NODES } from '../../api/resource.js';
-import { groupBy } from '../../base/group-by.js';
 import { keyString } from '../../store/object-store.js';
 import type { ObjectRecord } from '../../store/record.js';
 import { NO_STAMP } from '../../store/stamp.js';
@@ -31,7 +30,7 @@ export async function* withSavedPaths(
   entries: readonly Entry[],
 ): AsyncGenerator<ObjectRecord> {
   const places = entries.flatMap(({ place }) => place ?? []);
-  const byKey = groupBy(places, ({ node }) => keyString({ ...NODES, namespace: '', name: node }));
+  const byKey = Map.groupBy(places, ({ node }) => keyString({ ...NODES, namespace: '', name: node }));
   for await (const record of records) {
     const paths = byKey.get(record.key)?.map(({ path }) => path);
     const annotations = paths && { [BACKUP_ANNOTATION.savedPaths]: [...new Set(paths)].join('\n') };

@@ -3,7 +3,6 @@
  * none of its requests, and does none of its scheduled work. What cannot be separated is created stopped or left out,
  * with a warning. Addresses outside the cluster in a program's own settings are not recognised. Pure.
  */
-import { groupBy } from '../../base/group-by.js';
 import type { KubeObject } from '../object.js';
 import { applyMergePatch } from '../patch/merge.js';
 import { podReferences } from '../pod-references.js';
@@ -90,7 +89,7 @@ export class Original {
     objects: readonly Planned[],
     private readonly namespaces: readonly string[],
   ) {
-    const byKind = groupBy(objects, kindOf);
+    const byKind = Map.groupBy(objects, kindOf);
     this.services = new Set(byKind.get('/services')?.map(({ object }) => object.metadata.name));
     for (const kind of ['/configmaps', '/secrets']) {
       for (const { object } of byKind.get(kind) ?? []) {

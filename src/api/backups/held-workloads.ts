@@ -2,7 +2,6 @@
  * In a restored cluster, a workload must not start on a saved path before that has its files: a database would begin
  * an empty one. So it is restored stopped, and tied to the machine that gets the path. Pure.
  */
-import { groupBy } from '../../base/group-by.js';
 import { sameJson } from '../../base/same-json.js';
 import { controllerOf, type KubeObject } from '../object.js';
 import { applyMergePatch } from '../patch/merge.js';
@@ -35,7 +34,7 @@ export class HeldWorkloads {
     this.saved = saved.map((one) => ({ ...one, node: this.renamed(one.node) }));
     // Two namespaces that share a path have both saved it, under the same `claim`.
     const distinct = [...new Map(this.saved.map((one) => [one.claim, one])).values()];
-    for (const [place, same] of groupBy(distinct, ({ node, path }) => `${path} on ${node}`))
+    for (const [place, same] of Map.groupBy(distinct, ({ node, path }) => `${path} on ${node}`))
       if (same.length > 1) throw new BackupError(`the files of two machines would both go to ${place}`);
     this.paths = distinct.filter((one) => !distinct.some((outer) => outer !== one && covers(outer, one)));
   }

@@ -1,5 +1,4 @@
 /** Finds the writable data that a backup does not hold. Pure. */
-import { groupBy } from '../../base/group-by.js';
 import { compareText } from '../../base/text-order.js';
 import { controllerOf } from '../object.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../resource.js';
@@ -33,7 +32,7 @@ export function omissionsOf(
   // Data is skipped only if all who write to it say so.
   const add = (data: UnsavedData, key = `${data.namespace} ${data.what}`) =>
     (!data.isSkipped || !unsaved.has(key)) && unsaved.set(key, data);
-  const includedIn = groupBy(included, ({ namespace }) => namespace);
+  const includedIn = Map.groupBy(included, ({ namespace }) => namespace);
   for (const { group, resource, object } of objects) {
     const { namespace = '' } = object.metadata;
     const pod = podOf(`${group}/${resource}`, object);

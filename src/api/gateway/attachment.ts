@@ -2,7 +2,6 @@
  * Which routes are attached to which listeners, under which host names: once for those who write statuses and those who
  * serve. Pure.
  */
-import { groupBy } from '../../base/group-by.js';
 import { compareAge, Ledger, namespaceOf, OVER_BUDGET, overBudgetText } from '../skein/namespace-budget.js';
 import { keyOf, type Stored } from '../object.js';
 import { labelMatcher } from '../selectors/label.js';
@@ -76,7 +75,7 @@ export function attach(objects: GatewayObjects): Attachments {
   const attached = new Map(listeners.map((one) => [one, [] as AttachedRoute[]]));
   const parents = new Map<AnyRoute, ParentView[]>();
   const parentOf = parentsAmong(gateways);
-  const listenersOf = groupBy(listeners, ({ gateway }) => gateway);
+  const listenersOf = Map.groupBy(listeners, ({ gateway }) => gateway);
   const ledger = new Ledger(ROUTING_BUDGET);
   for (const kinded of routesOf(objects).sort((a, b) => compareAge(a.route, b.route))) {
     const { kind, route } = kinded;

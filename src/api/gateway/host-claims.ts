@@ -1,5 +1,4 @@
 /** The host names that Ingresses, Gateways and routes ask for, and who owns them after that. Pure. */
-import { groupBy } from '../../base/group-by.js';
 import { compareText } from '../../base/text-order.js';
 import { dns1123Label } from '../names.js';
 import type { KubeObject } from '../object.js';
@@ -113,7 +112,7 @@ function sharingIn(claims: readonly HostClaim[]): string[] | undefined {
  */
 export function hostOwnersOf(recorded: HostOwners | undefined, claims: readonly HostClaim[]): HostOwners {
   const owners = new Map(recorded);
-  const bySite = groupBy(claims, ({ site }) => site);
+  const bySite = Map.groupBy(claims, ({ site }) => site);
   const claimsOf = (site: string, namespace: string) =>
     (bySite.get(site) ?? []).filter((one) => one.namespace === namespace);
   const undecided = new Set<HostOwner | undefined>();

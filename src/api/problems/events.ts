@@ -4,7 +4,6 @@
  * Events about nodes and Protections are in the namespace `default`, where users may be able to forge them. They
  * therefore have a group of their own.
  */
-import { groupBy } from '../../base/group-by.js';
 import { dns1123Subdomain } from '../names.js';
 import { isReady } from '../readiness.js';
 import { EVENTS, NODES } from '../resource.js';
@@ -85,11 +84,11 @@ export const warningsIn = ({ list }: World): Stored<Event>[] => list(EVENTS).fil
 
 /** A node gets only its newest notices, so that its Events cannot crowd out those of the others. */
 export const eventProblems = (world: World): Problem[] =>
-  [...groupBy(allNotices(world), ({ about }) => (about.kind === 'Node' ? about.name : undefined))].flatMap(
+  [...Map.groupBy(allNotices(world), ({ about }) => (about.kind === 'Node' ? about.name : undefined))].flatMap(
     ([node, own]) =>
       node === undefined
         ? own
-        : [...groupBy(own, ({ rule }) => rule).values()].flatMap((same) =>
+        : [...Map.groupBy(own, ({ rule }) => rule).values()].flatMap((same) =>
             same.toSorted((a, b) => (b.sinceMs ?? 0) - (a.sinceMs ?? 0)).slice(0, MAX_OF_NODE_AND_RULE),
           ),
   );

@@ -1,5 +1,4 @@
 /** What is wrong with the nodes as a whole: different releases, and a runtime that cannot isolate pods. Pure. */
-import { groupBy } from '../../base/group-by.js';
 import { releaseOf } from '../features/version.js';
 import { LEASES, NETWORKPOLICIES, NODES } from '../resource.js';
 import { groupOf } from '../storage/lease-notes.js';
@@ -20,7 +19,7 @@ export function releaseProblems({ list, witnesses = [] }: World): Problem[] {
     ...list(NODES).map(({ metadata, status }) => ({ metadata, release: releaseOf(status?.nodeInfo?.kubeletVersion) })),
     ...witnesses.map(({ name, release }) => ({ metadata: { name: `the witness ${name}` }, release })),
   ];
-  const releases = [...groupBy(machines, ({ release }) => release)].flatMap(([release, same]) =>
+  const releases = [...Map.groupBy(machines, ({ release }) => release)].flatMap(([release, same]) =>
     release === undefined ? [] : `${release} on ${namesOf(same)}`,
   );
   if (releases.length < 2) return [];

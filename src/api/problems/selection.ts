@@ -1,5 +1,4 @@
 /** Answers whether any pod matches a Service's selector, without comparing every Service with every pod. Pure. */
-import { groupBy } from '../../base/group-by.js';
 import type { KubeObject } from '../object.js';
 
 type Selector = readonly (readonly [key: string, value: string])[];
@@ -8,7 +7,7 @@ type Selector = readonly (readonly [key: string, value: string])[];
 const MAX_COMPARED = 200;
 
 export function podSelection(pods: readonly KubeObject[]): (namespace: string, selector: Selector) => boolean {
-  const byNamespace = groupBy(pods, ({ metadata }) => metadata.namespace);
+  const byNamespace = Map.groupBy(pods, ({ metadata }) => metadata.namespace);
   const indexes = new Map<string, Index>();
   return (namespace, selector) => {
     const index = indexes.get(namespace) ?? indexOf(byNamespace.get(namespace) ?? []);

@@ -1,5 +1,4 @@
 /** The problems of the cluster's workloads, Services and claims, with the nodes that they depend on. Pure. */
-import { groupBy } from '../../base/group-by.js';
 import { QUARANTINE_LABEL } from '../skein/quarantine-label.js';
 import { POOLS_NAME, POOLS_NAMESPACE } from '../skein/address-holders.js';
 import { controllerOf, type KubeObject, type Stored } from '../object.js';
@@ -47,7 +46,7 @@ export function workloadProblems(world: World): Problem[] {
   const placements = placementsOf(world);
   const namespaces = new Set<string>();
   function split<T extends KubeObject>(objects: readonly T[]) {
-    const groups = groupBy(objects, ({ metadata }) => metadata.namespace ?? '');
+    const groups = Map.groupBy(objects, ({ metadata }) => metadata.namespace ?? '');
     for (const namespace of groups.keys()) namespaces.add(namespace);
     return (namespace: string) => groups.get(namespace) ?? [];
   }

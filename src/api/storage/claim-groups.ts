@@ -1,5 +1,4 @@
 /** Which claims are of use only at one instant, because a pod writes to all of them. Pure. */
-import { groupBy } from '../../base/group-by.js';
 import { keyOf, type Stored } from '../object.js';
 import type { PersistentVolumeClaim, Pod } from '../types/core-v1.js';
 import { claimNamesOf } from './claims.js';
@@ -33,8 +32,8 @@ export function claimGroups(claims: readonly Stored<PersistentVolumeClaim>[], po
     return pod.spec?.nodeName && keys.length > 1 && !hasEnded ? [{ node: pod.spec.nodeName, keys }] : [];
   });
   const groupOf = joined(uses.map(({ keys }) => keys));
-  const usesOf = groupBy(uses, ({ keys: [key = ''] }) => groupOf(key).join());
-  return [...groupBy(claims, (claim) => groupOf(keyOf(claim)).join())].map(([group, members]) => ({
+  const usesOf = Map.groupBy(uses, ({ keys: [key = ''] }) => groupOf(key).join());
+  return [...Map.groupBy(claims, (claim) => groupOf(keyOf(claim)).join())].map(([group, members]) => ({
     claims: members,
     nodes: [...new Set(usesOf.get(group)?.map(({ node }) => node))],
   }));

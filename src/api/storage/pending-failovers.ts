@@ -6,7 +6,6 @@ import type { Stored } from '../object.js';
 import { isReady } from '../readiness.js';
 import type { Lease } from '../types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../types/core-v1.js';
-import { groupBy } from '../../base/group-by.js';
 import { commonCopies, nodesOfVolume } from './claims.js';
 import { copyStateOf, ownerLeaseOf, type CopyState } from './current-copies.js';
 import {
@@ -67,7 +66,7 @@ export function pendingFailovers({ volumes, leases, nodes }: FailoverSources): P
     const state = record && copyStateOf(volume, record, isUp);
     return record && state?.isReplicated ? { volume, record, state } : [];
   });
-  return [...groupBy(members, ({ record }) => record)].flatMap(([record, group]) => {
+  return [...Map.groupBy(members, ({ record }) => record)].flatMap(([record, group]) => {
     const [cause] = group.flatMap((one) => causeOf(one, nodeNamed.get(one.state.writer)) ?? []);
     const { writer, copiedAtMs, isIdle } = group[0]?.state ?? {};
     if (cause === undefined || writer === undefined) return [];

@@ -1,5 +1,4 @@
 /** Where a Service or a pod is reached from outside the cluster, by the statuses that their controllers write. Pure. */
-import { groupBy } from '../../base/group-by.js';
 import { keyOf } from '../object.js';
 import { isReady } from '../readiness.js';
 import { scopeNamesOf } from '../skein/port-scope.js';
@@ -63,7 +62,7 @@ export function addressFinder(
   nodes: readonly Node[],
   gateways: GatewaySources = {},
 ): (service: Service) => string[] {
-  const routes = groupBy([...ingresses.flatMap(routesOf), ...gatewayRoutes(gateways)], ({ service }) => service);
+  const routes = Map.groupBy([...ingresses.flatMap(routesOf), ...gatewayRoutes(gateways)], ({ service }) => service);
   const ready = nodes.filter(isReady);
   const addressAmong = (some: readonly Node[]) => {
     const all = some.flatMap(({ status }) => status?.addresses ?? []);

@@ -1,7 +1,6 @@
 /**
  * What people run, for `skein ls` and the dashboard: each Compose project, and each workload outside of one. Pure.
  */
-import { groupBy } from '../../base/group-by.js';
 import { compareText } from '../../base/text-order.js';
 import { PROJECT_ANNOTATION, PROJECT_LABEL, SERVICE_LABEL } from '../skein/compose-labels.js';
 import type { Stored } from '../object.js';
@@ -61,7 +60,7 @@ export function hasHostPorts(workload: WorkloadObject): boolean {
 /** Gives the host ports of a workload's pods, which carry the labels of its template. */
 function hostPortFinder(pods: readonly Pod[]): (workload: WorkloadObject) => string[] {
   const open = pods.map((pod) => ({ pod, addresses: hostPortsOf(pod) })).filter((one) => one.addresses.length > 0);
-  const byNamespace = groupBy(open, ({ pod }) => pod.metadata.namespace);
+  const byNamespace = Map.groupBy(open, ({ pod }) => pod.metadata.namespace);
   return (workload) => {
     const labels = Object.entries(templateOf(workload)?.metadata?.labels ?? {});
     if (labels.length === 0 || !hasHostPorts(workload)) return [];
@@ -83,7 +82,7 @@ function componentReader(sources: ApplicationSources): (workload: Stored<Workloa
       addresses: listed(addressesOf(service)),
     }))
     .filter(({ selector, addresses }) => selector.length > 0 && addresses.length > 0);
-  const byNamespace = groupBy(exposed, ({ namespace }) => namespace);
+  const byNamespace = Map.groupBy(exposed, ({ namespace }) => namespace);
   return (workload) => {
     const { namespace, name, labels } = workload.metadata;
     const template = templateOf(workload);
@@ -109,7 +108,7 @@ function componentReader(sources: ApplicationSources): (workload: Stored<Workloa
 /** Sorted by namespace and name. A project is in the state of its worst service. A Job alone is no application. */
 export function applicationsOf(sources: ApplicationSources): Application[] {
   const componentOf = componentReader(sources);
-  const groups = groupBy(
+  const groups = Map.groupBy(
     sources.workloads.filter((one) => one.kind !== 'Job' || projectOf(one) !== undefined),
     (one) => (projectOf(one) === undefined ? one : `${one.metadata.namespace}/${projectOf(one)}`),
   );

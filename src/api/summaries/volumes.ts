@@ -1,5 +1,4 @@
 /** Each claim with its machine, copies and backup, for `skein volume list` and the dashboard. Pure. */
-import { groupBy } from '../../base/group-by.js';
 import { compareText } from '../../base/text-order.js';
 import { claimClassifier, type ClaimData } from '../backups/contents.js';
 import type { BackupHealth } from '../backups/summary.js';
@@ -100,7 +99,7 @@ function podsByClaim(pods: readonly Stored<Pod>[]) {
   const uses = pods
     .filter(({ status }) => status?.phase !== 'Succeeded' && status?.phase !== 'Failed')
     .flatMap((pod) => [...new Set(claimNamesOf(pod))].map((claim) => ({ claim, pod })));
-  return groupBy(uses, ({ claim, pod }) => `${pod.metadata.namespace}/${claim}`);
+  return Map.groupBy(uses, ({ claim, pod }) => `${pod.metadata.namespace}/${claim}`);
 }
 
 const retained = (volume: PersistentVolume, copies: CopyState | undefined): VolumeSummary => ({

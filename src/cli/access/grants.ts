@@ -5,7 +5,6 @@ import { NAMESPACES, SERVICEACCOUNTS } from '../../api/resource.js';
 import { RUNNER_LABEL } from '../../api/skein/git-sources.js';
 import type { RoleBinding } from '../../api/types/rbac-v1.js';
 import { rfc3339 } from '../../base/clock.js';
-import { groupBy } from '../../base/group-by.js';
 import { pathOf, type HttpClient } from '../../client/http-client.js';
 import { unless } from '../../compose/deploy/project-client.js';
 import { CliError } from '../failure.js';
@@ -40,7 +39,10 @@ async function bindings(client: HttpClient, labelSelector: string): Promise<Stor
 
 export async function listGrants(client: HttpClient): Promise<ListedGrant[]> {
   const { items } = await client.list(SERVICEACCOUNTS, { namespace: ACCESS_NAMESPACE });
-  const byGrant = groupBy(await bindings(client, GRANT_LABEL), ({ metadata }) => metadata.labels?.[GRANT_LABEL] ?? '');
+  const byGrant = Map.groupBy(
+    await bindings(client, GRANT_LABEL),
+    ({ metadata }) => metadata.labels?.[GRANT_LABEL] ?? '',
+  );
   return items.flatMap(({ metadata: { name, annotations } }) => {
     const expires = annotations?.[EXPIRES];
     if (expires === undefined) return [];

@@ -26,7 +26,6 @@ import {
 } from '../../api/resource.js';
 import { NESTED_SUBVOLUMES } from '../../api/storage/claims.js';
 import type { PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
-import { groupBy } from '../../base/group-by.js';
 import { PARAMETERS_LENGTH } from '../../client/node-calls/wire.js';
 import type { connect } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -57,7 +56,7 @@ export async function savePaths(client: HttpClient, sink: ArchiveSink, context: 
   const objects: StoredObject[] = [];
   for (const kind of KINDS) for (const object of (await client.list(kind)).items) objects.push({ ...kind, object });
   const accepted = await acceptedOf(client);
-  const byNamespace = groupBy(objectsOf<Stored<Pod>>(objects, PODS), ({ metadata }) => metadata.namespace);
+  const byNamespace = Map.groupBy(objectsOf<Stored<Pod>>(objects, PODS), ({ metadata }) => metadata.namespace);
   const paths = [...byNamespace].flatMap(([namespace, pods]) => hostPathsOf(pods, acceptedIn(accepted, namespace)));
   const { unsaved, unreached } = omissionsOf(objects, paths, accepted);
   const lacking = [...unsaved, ...unreached.map(({ namespace, path }) => ({ namespace, what: pathText(path) }))];

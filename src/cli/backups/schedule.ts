@@ -186,7 +186,10 @@ const unless = (isExpected: (error: unknown) => boolean) => (error: unknown) => 
 
 async function saveSecret(client: Client, secret: Secret, isSameRepository: boolean): Promise<void> {
   const present = await client.get(SECRETS, BACKUP_NAMESPACE, secret.metadata.name ?? '').catch(unless(isNotFound));
-  if (!present) return void (await client.create(SECRETS, secret));
+  if (!present) {
+    await client.create(SECRETS, secret);
+    return;
+  }
   // This may be the only copy of the passphrase that opens the repository.
   const previous = present.data?.['passphrase'];
   const isReplaced = isSameRepository && previous !== undefined && previous !== secret.data?.['passphrase'];

@@ -14,7 +14,6 @@ import { acceptancePatch, otherHomesOf } from '../../api/storage/pending-failove
 import { VOLUMESNAPSHOTCONTENTS } from '../../api/storage/snapshots.js';
 import { isTrashRecord, TRASH_PATH } from '../../api/storage/trash.js';
 import type { PersistentVolume } from '../../api/types/core-v1.js';
-import { groupBy } from '../../base/group-by.js';
 import type { Client } from '../../client/client.js';
 import type { HttpClient } from '../../client/http-client.js';
 import { hasEnded, podsOn, unlessGone } from './drain.js';
@@ -95,7 +94,7 @@ export class Departure {
     const leaseNamed = new Map(leases.map((lease) => [lease.metadata.name, lease]));
     const named = volumes.filter((one) => this.plan.losses.some((loss) => loss.startsWith(`${describeVolume(one)}:`)));
     let isWritten = false;
-    for (const [record, group] of groupBy(named, (one) => ownerLeaseOf(one.metadata.name, leaseNamed))) {
+    for (const [record, group] of Map.groupBy(named, (one) => ownerLeaseOf(one.metadata.name, leaseNamed))) {
       const copies = otherHomesOf(group, node);
       if (!record || lastHolderOf(record) !== node || acceptedCopiesOf(record).length > 0 || !copies[0]) continue;
       await client.patch(LEASES, 'kube-system', record.metadata.name ?? '', 'merge', acceptancePatch(record, copies));

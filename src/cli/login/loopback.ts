@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Clock } from '../../base/clock.js';
-import { deferred } from '../../base/deferred.js';
 import { CliError, systemText } from '../failure.js';
 
 const WAIT_MS = 10 * 60_000;
@@ -18,7 +17,7 @@ export interface Loopback {
 
 /** Requests without the state come from another sender, and do not end the wait. */
 export async function listenOnLoopback(clock: Clock, port: number, state: string): Promise<Loopback> {
-  const came = deferred<URLSearchParams | undefined>();
+  const came = Promise.withResolvers<URLSearchParams | undefined>();
   const server = createServer(({ url = '' }, response) => {
     const query = new URLSearchParams(url.startsWith(`${PATH}?`) ? url.slice(PATH.length) : '');
     const isOurs = query.get('state') === state;

@@ -29,6 +29,7 @@ export const INSTALL = [
   'tar -xzf "$tree/release" -C "$tree" --strip-components=1 --no-same-owner',
   'if [ -x "$tree/bin/node" ]; then node=$tree/bin/node; else node=node; fi',
   'command -v "$node" >/dev/null || { echo "error: this package needs Node.js on the machine: name the release for Linux with --release, or set SKEIN_URL" >&2; exit 1; }',
+  '[ ! -f "$tree/packaging/libatomic" ] || sh "$tree/packaging/libatomic" "$node" install "$@"',
   'skein() { "$node" "$tree/bundle/cli/main.js" "$@"; }',
   'data=$(sed -n "s/^dataDir: *//p" /etc/skein/config.yaml 2>/dev/null || true)',
   'own=$(skein kubeconfig --data-dir "${data:-/var/lib/skein}" 2>/dev/null || true)',

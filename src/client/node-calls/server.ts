@@ -141,7 +141,9 @@ function fail(
     ...(body !== undefined && { connection: 'close' }),
   });
   response.write(text);
-  const end = () => void (response.writableEnded || response.end());
+  const end = () => {
+    if (!response.writableEnded) response.end();
+  };
   response.once('close', clock.timer(LINGER_MS, end));
   finished(request.unpipe().resume(), end);
 }

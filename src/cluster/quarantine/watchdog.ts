@@ -6,7 +6,6 @@
 import { Worker } from 'node:worker_threads';
 import { waitAtMost } from '../../base/at-most.js';
 import { systemClock, type Cancel, type Clock } from '../../base/clock.js';
-import { deferred } from '../../base/deferred.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { systemRandom } from '../../base/random.js';
 import { IncidentReporter } from './incident-reporter.js';
@@ -88,7 +87,7 @@ export async function runWatched(
 /** One run of the agent thread. */
 class WatchedThread {
   private readonly board = new WorkBoard();
-  private readonly outcome = deferred<Outcome>();
+  private readonly outcome = Promise.withResolvers<Outcome>();
   private judge: Judge | undefined;
   private cpu: ThreadCpu | undefined;
   private cancelSample: Cancel | undefined;
@@ -116,10 +115,10 @@ class WatchedThread {
       resourceLimits: { stackSizeMb: STACK_MB, maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
     });
     const stop = () => worker.postMessage(isMachineShutdown(signal) ? SHUT_DOWN : STOP);
-    const exited = deferred();
+    const exited = Promise.withResolvers<void>();
     signal.addEventListener('abort', stop);
     worker.on('message', (message: FromAgentThread) => this.receive(message));
-    worker.on('error', (error) => this.failed(error));
+    worker.on('error', (error: Error) => this.failed(error));
     worker.on('exit', (code) => {
       this.finish({ type: 'crashed', reason: `its thread exited with code ${code}` });
       exited.resolve();

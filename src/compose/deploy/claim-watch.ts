@@ -42,7 +42,10 @@ export class ClaimWatch {
     const deadlineMs = this.clock.monotonicMs() + this.timeoutMs;
     for (;;) {
       const live = (await this.client.find(wanted)) as Stored<PersistentVolumeClaim> | undefined;
-      if (!live) return void (await this.client.apply(wanted));
+      if (!live) {
+        await this.client.apply(wanted);
+        return;
+      }
       if (await this.replace(live, wanted)) return;
       if (!isBlank(live) || this.clock.monotonicMs() > deadlineMs)
         throw new DeployError(`the claim ${wanted.metadata.name} changed meanwhile; try again`);

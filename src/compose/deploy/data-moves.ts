@@ -118,7 +118,10 @@ export async function restoreClaim(
   const live = (await client.find(wanted)) as PersistentVolumeClaim | undefined;
   if (!entry && !live)
     report.warning(printable(`Warning: ${move.node} has kept no files of ${move.service}, so it starts empty`) + '\n');
-  if (!entry) return void (live ?? (await client.apply(wanted)));
+  if (!entry) {
+    if (!live) await client.apply(wanted);
+    return;
+  }
   if (live && trashIdOf(live) !== entry.id) return;
   const { storageClass = '', capacity = '' } = entry.claim ?? {};
   const storageClassName = REPLICATED_STORAGE_CLASSES.has(wanted.spec?.storageClassName ?? '')

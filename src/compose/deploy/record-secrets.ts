@@ -7,7 +7,6 @@ import * as z from 'zod';
 import type { KubeObject, Stored } from '../../api/object.js';
 import { RECORD_LABEL } from '../../api/skein/compose-labels.js';
 import type { Secret } from '../../api/types/core-v1.js';
-import { groupBy } from '../../base/group-by.js';
 import { safeSuffix, type Random } from '../../base/random.js';
 import { compareText } from '../../base/text-order.js';
 import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL } from '../translate/names.js';
@@ -59,7 +58,7 @@ export function recordsOf(kind: RecordKind, secrets: readonly Stored<Secret>[]):
     return { id: `${number}.${random}`, number: Number(number), index: Number(index), count: Number(count) };
   }
   const created = ({ parts }: StoredRecord) => parts[0]?.metadata.creationTimestamp;
-  return [...groupBy(partsOf(kind, secrets), (secret) => placeOf(secret).id)]
+  return [...Map.groupBy(partsOf(kind, secrets), (secret) => placeOf(secret).id)]
     .map(([id, parts]) => ({
       id,
       number: Math.max(...parts.map((part) => placeOf(part).number)) || 0,

@@ -9,7 +9,6 @@
  * (during a takeover) do no harm beyond wasted work.
  */
 import type { Cancel, Clock } from '../../base/clock.js';
-import { deferred, type Deferred } from '../../base/deferred.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
@@ -89,7 +88,7 @@ class Scheduler implements Service {
   private readonly preparing = new Set<Promise<void>>();
   private readonly abort = new AbortController();
   private running: Promise<void> | undefined;
-  private wakeUp: Deferred<void> | undefined;
+  private wakeUp: PromiseWithResolvers<void> | undefined;
   private readonly metrics: SchedulerMetrics;
 
   constructor(
@@ -387,7 +386,7 @@ class Scheduler implements Service {
 
   /** Sleeps until something happens or becomes due. */
   private async rest(): Promise<void> {
-    const wakeUp = (this.wakeUp = deferred());
+    const wakeUp = (this.wakeUp = Promise.withResolvers<void>());
     const dueInMs = this.queue.nextDueInMs();
     let cancel: Cancel | undefined;
     // The queue may be full of due pods while all binding slots are taken: then a finished binding wakes us.

@@ -5,7 +5,6 @@
 import { keyOf, type Stored } from '../../api/object.js';
 import type { Namespace, Node, Pod } from '../../api/types/core-v1.js';
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
-import { groupBy } from '../../base/group-by.js';
 import { ClusterState } from './cluster-state.js';
 import { filtersWith } from './filters/default-filters.js';
 import type { Filter } from './filters/filter.js';
@@ -38,7 +37,7 @@ export class WhatIf {
     for (const node of nodes) this.state.upsertNode(node);
     for (const { metadata } of namespaces) this.state.setNamespace(metadata.name, metadata.labels ?? {});
     const unusual = nodes.filter((node) => UNUSUAL_NODES.unusual(node).length > 0);
-    const policiesOf = groupBy(policies, ({ metadata }): string | undefined => metadata.namespace);
+    const policiesOf = Map.groupBy(policies, ({ metadata }): string | undefined => metadata.namespace);
     this.filters = filtersWith(
       nodeKind({
         nodes: { byIndex: () => unusual },

@@ -83,13 +83,14 @@ export async function restoreFromTarget(
   const manifest = await repository.manifestOf(backup);
   return inScratch({ ...deps, scratch }, async (directory) => {
     const file = join(directory, STORE_FILE);
-    await repository.readFile(backup, STORE_FILE, async (content) => void (await saveBackup(file, content)));
+    await repository.readFile(backup, STORE_FILE, async (content) => {
+      await saveBackup(file, content);
+    });
     if (manifest.images) {
       const store = new BlobStore(deps.random, join(dataDir, 'registry'), 0);
-      await repository.readPart(
-        manifest.images,
-        async (content) => void (await unpackBlobs(content, (digest, blob) => store.put(digest, blob))),
-      );
+      await repository.readPart(manifest.images, async (content) => {
+        await unpackBlobs(content, (digest, blob) => store.put(digest, blob));
+      });
     }
     const name = `cluster-${safeSuffix(deps.random)}`;
     const context = await readObjects(createReadStream(file), isContext);

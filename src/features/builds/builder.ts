@@ -18,7 +18,6 @@ import {
   type BuildRights,
 } from '../../api/skein/builds.js';
 import { bytesText } from '../../base/bytes-text.js';
-import { deferred } from '../../base/deferred.js';
 import { LeadingLines } from '../../base/leading-lines.js';
 import { errorText } from '../../base/log.js';
 import { NodeCallError, type NodeHandlers } from '../../client/node-calls/calls.js';
@@ -51,7 +50,7 @@ interface Place extends Pick<Job, 'pod' | 'holder'> {
 class Build {
   readonly answer = new PassThrough().on('error', () => undefined);
   /** Resolves when the whole context has arrived, or never will. */
-  readonly received = deferred();
+  readonly received = Promise.withResolvers<void>();
   private readonly stopped = new AbortController();
   private readonly job: Job;
   private builder: Builder | undefined;

@@ -7,7 +7,6 @@ import { linkRoutes } from './routes.js';
 import { serviceUnavailable } from '../../api/errors.js';
 import { LINK_LABEL, LINK_NAMESPACE, LINK_UPGRADE_PATH } from '../../api/skein/links.js';
 import { SECRETS } from '../../api/resource.js';
-import { deferred } from '../../base/deferred.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
 import { Informer } from '../../client/informer.js';
@@ -23,7 +22,7 @@ export function createFederation(deps: NodeDeps, settings: FederationSettings): 
   let isRunning = false;
   let loading: Promise<FederationParts> | undefined;
   let loaded: FederationParts | undefined;
-  const stopped = deferred<undefined>();
+  const stopped = Promise.withResolvers<undefined>();
 
   function load(): Promise<FederationParts> {
     if (!isRunning) return Promise.reject(unavailable());

@@ -10,7 +10,6 @@ import { POINT_CAUSES, pointSource, type ClaimPoints, type DataAction } from '..
 import type { NamespacePoints, RewindTarget } from '../../api/storage/points.js';
 import { trashIdOf } from '../../api/storage/trash.js';
 import { withTimeout } from '../../base/clock.js';
-import { groupBy } from '../../base/group-by.js';
 import { isRecord } from '../../base/is-record.js';
 import { errorText } from '../../base/log.js';
 import { NodeCallError } from '../../client/node-calls/calls.js';
@@ -40,7 +39,7 @@ function parsed<F extends Fields>(body: Buffer, fields: F): ValuesOf<F> {
 }
 
 const isPlaced = (one: Located): one is Placed => one.place !== undefined;
-const byNode = (located: readonly Located[]) => [...groupBy(located.filter(isPlaced), ({ place }) => place.node)];
+const byNode = (located: readonly Located[]) => [...Map.groupBy(located.filter(isPlaced), ({ place }) => place.node)];
 const volumesOf = (group: readonly Placed[]) => group.map(({ place }) => place.volume);
 const claimsAmong = (group: readonly Placed[], volumes: readonly string[]) =>
   group.filter(({ place }) => volumes.includes(place.volume)).map(({ claim }) => claim.metadata.name);

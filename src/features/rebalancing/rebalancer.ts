@@ -8,7 +8,6 @@ import { moveOf } from '../../api/skein/rebalancing.js';
 import type { Deployment, ReplicaSet } from '../../api/types/apps-v1.js';
 import type { Namespace, Node, Pod } from '../../api/types/core-v1.js';
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
-import { groupBy } from '../../base/group-by.js';
 import { errorText } from '../../base/log.js';
 import type { Lister } from '../../client/informer.js';
 import { TenantWork, type Sealed, type SealedInformer, type TenantWorkDeps } from '../../client/tenant-work.js';
@@ -104,7 +103,7 @@ export class Rebalancer {
     const { pods, nodes, starting } = this.view;
     let isMoving = false;
     const pause = this.pause();
-    const byNamespace = groupBy(starting, (key) => splitKey(key).namespace);
+    const byNamespace = Map.groupBy(starting, (key) => splitKey(key).namespace);
     for (const key of [...byNamespace.values()].flatMap((keys) => keys.slice(-MAX_FOLLOWED))) {
       const { namespace, name } = splitKey(key);
       const pod = pods.get(namespace, name);

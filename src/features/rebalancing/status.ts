@@ -9,7 +9,6 @@ import {
 import type { KubeObject } from '../../api/object.js';
 import { CONFIGMAPS, DEPLOYMENTS, NAMESPACES, NODES, PODS, REPLICASETS, type ResourceRef } from '../../api/resource.js';
 import type { ConfigMap } from '../../api/types/core-v1.js';
-import { groupBy } from '../../base/group-by.js';
 import { sealed, TenantWork, type TenantWorkDeps } from '../../client/tenant-work.js';
 import type { ObjectReader } from '../../store/object-store.js';
 import { isAvailable, pauseOf } from './nodes.js';
@@ -39,7 +38,7 @@ export function rebalancingStatus(
     replicaSets: all(REPLICASETS),
     pods: all(PODS),
   };
-  const named = groupBy(store.list(NAMESPACES), ({ metadata }) => metadata.name);
+  const named = Map.groupBy(store.list(NAMESPACES), ({ metadata }) => metadata.name);
   const { results: uneven } = new TenantWork(deps, 'rebalancing').scan(lists, (own, name) =>
     workloadsOf({ ...own, namespaces: named.get(name) ?? [] }).flatMap((one) => assess(one, topology, nowMs) ?? []),
   );

@@ -4,7 +4,6 @@ import { MOVE_ATTEMPTED, moveOf, REBALANCE } from '../../api/skein/rebalancing.j
 import type { Deployment, ReplicaSet } from '../../api/types/apps-v1.js';
 import type { Namespace, Pod, PodSpec, Volume } from '../../api/types/core-v1.js';
 import { remainingMs } from '../../base/clock.js';
-import { groupBy } from '../../base/group-by.js';
 import { limitsOf, size, wished } from '../../control/controllers/deployment/limits.js';
 import { isComplete } from '../../control/controllers/deployment/status.js';
 import { availableInMs, isPodActive, isPodTerminating } from '../../control/controllers/pod-state.js';
@@ -38,7 +37,7 @@ export interface WorkloadObjects {
 export function workloadsOf(objects: WorkloadObjects): Workload[] {
   const namespaces = new Map(objects.namespaces.map((one) => [one.metadata.name, one]));
   const deployments = new Map(objects.deployments.map((one) => [one.metadata.uid, one]));
-  const podsOf = groupBy(objects.pods, (pod) => controllerOf(pod)?.uid);
+  const podsOf = Map.groupBy(objects.pods, (pod) => controllerOf(pod)?.uid);
   return objects.replicaSets.flatMap((replicaSet) => {
     const { uid, namespace } = replicaSet.metadata;
     const owner = controllerOf(replicaSet);

@@ -9,7 +9,6 @@ import { isReplaceable } from '../../api/placement/move.js';
 import { isReady } from '../../api/readiness.js';
 import type { ReplicaSet } from '../../api/types/apps-v1.js';
 import type { Pod } from '../../api/types/core-v1.js';
-import { groupBy } from '../../base/group-by.js';
 import { replicasOf, type ClusterState } from './cluster-state.js';
 import type { ReadyPod } from './record.js';
 import { isOfJob, isServing, ownerOf } from './recovery.js';
@@ -87,7 +86,7 @@ function drainOfNamespace(
   const here = pods.filter(({ spec }) => spec?.nodeName === node);
   const hasReturned = (pod: Pod) => createdMs(pod) > cluster.nowMs - elapsedMs + CORDON_DELAY_MS;
   const leaves = (pod: Pod) => check.movable.has(pod) && !hasReturned(pod);
-  const byOwner = groupBy(pods, ownerOf);
+  const byOwner = Map.groupBy(pods, ownerOf);
   const own = readyBefore.filter(({ key }) => splitKey(key).namespace === here[0]?.metadata.namespace);
   const formerSizes = new Map(own.map(({ owner, readyOfOwner }) => [owner, readyOfOwner]));
   const drain = {

@@ -57,7 +57,11 @@ export function rebootController(
       return coordinator.reconcile(signal);
     },
   });
-  nodes.addHandler({ onUpsert: (node) => void (isConcerned(node) && controller.queue.add(KEY)) });
+  nodes.addHandler({
+    onUpsert: (node) => {
+      if (isConcerned(node)) controller.queue.add(KEY);
+    },
+  });
   const changed = () => {
     const round = readRound(replica);
     if (coordinator || isActive(round) || round?.failures.length) controller.queue.add(KEY);

@@ -2,7 +2,6 @@
 import { controllerOf, keyOf, splitKey } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
 import type { Pod } from '../../api/types/core-v1.js';
-import { groupBy } from '../../base/group-by.js';
 import type { ClusterState } from './cluster-state.js';
 import type { ReadyPod } from './record.js';
 
@@ -19,7 +18,7 @@ const servicesOn = (pods: readonly Pod[], node: string) =>
 export function readyPodsOn(cluster: ClusterState, node: string, known: readonly ReadyPod[] = []): ReadyPod[] {
   const keys = new Set(known.map(({ key }) => key));
   const { results: added } = cluster.scanPods((pods) => {
-    const serving = groupBy(pods.filter(isServing), ownerOf);
+    const serving = Map.groupBy(pods.filter(isServing), ownerOf);
     return servicesOn(pods, node)
       .filter((pod) => isReady(pod) && !keys.has(keyOf(pod)))
       .map((pod) => ({ key: keyOf(pod), owner: ownerOf(pod), readyOfOwner: serving.get(ownerOf(pod))?.length ?? 0 }));
@@ -35,13 +34,13 @@ export const unreadyPodsOn = (cluster: ClusterState, node: string): string[] =>
  * controller, for as long as that has fewer ready pods than before.
  */
 export function unrecovered(cluster: ClusterState, before: readonly ReadyPod[] = []): string[] {
-  const byNamespace = groupBy(before, ({ key }) => splitKey(key).namespace);
+  const byNamespace = Map.groupBy(before, ({ key }) => splitKey(key).namespace);
   return cluster.scanPods((pods, namespace) => unrecoveredAmong(pods, byNamespace.get(namespace) ?? [])).results;
 }
 
 function unrecoveredAmong(pods: readonly Pod[], before: readonly ReadyPod[]): string[] {
   const byKey = new Map(pods.map((pod) => [keyOf(pod), pod]));
-  const byOwner = groupBy(pods, ownerOf);
+  const byOwner = Map.groupBy(pods, ownerOf);
   const awaited = before.flatMap(({ key, owner, readyOfOwner }) => {
     const same = byKey.get(key);
     if (same) return isServing(same) ? [] : [key];

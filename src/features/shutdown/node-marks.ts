@@ -28,7 +28,8 @@ export async function markAway(deps: ShutdownDeps, nodeName: string, until: numb
     const node = await deps.client.get(NODES, '', nodeName);
     if (inMaintenance(node, deps.clock.nowMs()) && maintenanceOf(node)?.reason === 'reboot') return;
     try {
-      return void (await writeMark(deps, node, formatMaintenance({ reason: 'shutdown', until })));
+      await writeMark(deps, node, formatMaintenance({ reason: 'shutdown', until }));
+      return;
     } catch (error) {
       if (!isConflict(error) || tries === CONFLICT_TRIES) throw error;
     }
@@ -47,7 +48,10 @@ export async function reportReturn(
     try {
       const node = await writeCondition(deps, await client.get(NODES, '', nodeName), problem);
       if (maintenanceOf(node)?.reason !== 'shutdown' || signal.aborted) return;
-      if (isReady(node)) return void (await writeMark(deps, node, null));
+      if (isReady(node)) {
+        await writeMark(deps, node, null);
+        return;
+      }
     } catch (error) {
       log.debug('cannot update the Node after a shutdown yet', { error: errorText(error) });
     }

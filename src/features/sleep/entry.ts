@@ -1,5 +1,4 @@
 /** What the sleeper knows of one pod. */
-import type { Deferred } from '../../base/deferred.js';
 import type { IpAddress } from '../../base/ip-address.js';
 import type { SyncedPod } from '../../node/kubelet/pod-sleep.js';
 import { isDormant } from '../../node/kubelet/sleep-record.js';
@@ -23,7 +22,7 @@ export interface Entry {
   awakeAtMs: number;
   wish?: Wish | undefined;
   /** Resolves when the wake that is wanted or under way is over. */
-  woken?: Deferred<void> | undefined;
+  woken?: PromiseWithResolvers<void> | undefined;
   releasing?: Promise<void>;
   /** Counts the wakes, so that one that was given up can tell. */
   wakes: number;

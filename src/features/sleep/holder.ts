@@ -7,7 +7,6 @@ import type { Readable, Writable } from 'node:stream';
 import { getSystemErrorName } from 'node:util';
 import { MAX_HELD_PACKETS } from '../../api/skein/sleep.js';
 import type { Clock } from '../../base/clock.js';
-import { deferred, type Deferred } from '../../base/deferred.js';
 import { formatIp6 } from '../../base/ipv6.js';
 
 export interface Packet {
@@ -80,7 +79,7 @@ function packetIn(message: Buffer): Packet {
 
 export class Holder {
   private readonly child: ChildProcessByStdio<Writable, Readable, null>;
-  private readonly queues = new Map<number, Deferred<void>>();
+  private readonly queues = new Map<number, PromiseWithResolvers<void>>();
   private rest: Buffer = Buffer.alloc(0);
   isOver = false;
 
@@ -100,7 +99,7 @@ export class Holder {
   bind(queue: number): Promise<void> {
     const known = this.queues.get(queue);
     if (known) return known.promise;
-    const bound = deferred();
+    const bound = Promise.withResolvers<void>();
     this.queues.set(queue, bound);
     const settings = [
       attribute(CONFIG.command, BIND << 24),

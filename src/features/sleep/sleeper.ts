@@ -15,7 +15,6 @@
 import { AWAITS_MEMORY, maySleep, sleepAfterMs, wakeTimeoutMs } from '../../api/skein/sleep.js';
 import { waitAtMost } from '../../base/at-most.js';
 import { bytesText } from '../../base/bytes-text.js';
-import { deferred } from '../../base/deferred.js';
 import type { Cancel } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
 import type { NodeMemory } from '../../node/kubelet/eviction/node-memory.js';
@@ -376,7 +375,7 @@ export class Sleeper implements SleepSupervisor, HolderListener {
     const nowMs = this.deps.clock.monotonicMs();
     const isNew = entry.phase === 'asleep';
     entry.phase = 'wanted';
-    entry.woken ??= deferred();
+    entry.woken ??= Promise.withResolvers<void>();
     const wish = (entry.wish ??= { cause, sinceMs: nowMs, askedAtMs: nowMs, isRequired: false });
     wish.askedAtMs = nowMs;
     wish.isRequired ||= by === 'node';

@@ -1,8 +1,8 @@
 /** gRPC over Unix sockets of this machine. The library is loaded with the first call or connection. */
 import { createRequire } from 'node:module';
 import type { Socket } from 'node:net';
-import { Duplex } from 'node:stream';
 import type * as Grpc from '@grpc/grpc-js';
+import { duplexOf } from '../../base/duplex.js';
 import type { Clock } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
 import { authorityRepair } from './authority-repair.js';
@@ -122,7 +122,7 @@ export class RpcServer {
   accept(socket: Socket): void {
     this.injector ??= this.server.createConnectionInjector(grpc().ServerCredentials.createInsecure());
     const repaired = socket.pipe(authorityRepair());
-    const connection = Duplex.from({ readable: repaired, writable: socket });
+    const connection = duplexOf({ readable: repaired, writable: socket });
     for (const side of [socket, repaired, connection]) {
       // A client that disconnects is not a failure of the server.
       side.on('error', () => side.destroy());

@@ -19,7 +19,6 @@ import { ALL_PORTS, dnsAliasesOf, isDnsAlias } from '../../api/skein/docker-anno
 import type { Service } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
-import { groupBy } from '../../base/group-by.js';
 import { parseAddress } from '../../base/ip-address.js';
 import type { Lister } from '../../client/informer.js';
 
@@ -153,7 +152,7 @@ function networksFor(client: KubeObject, service: Service, { services, namespace
 function withinReach<T extends { service: Service }>(client: KubeObject, all: readonly T[], sources: NameSources): T[] {
   const joined = Object.keys(client.metadata.labels ?? {}).filter(isNetworkLabel);
   if (joined.length === 0) return [];
-  return [...groupBy(all, ({ service }) => service.metadata.namespace ?? '')].flatMap(([namespace, own]) => {
+  return [...Map.groupBy(all, ({ service }) => service.metadata.namespace ?? '')].flatMap(([namespace, own]) => {
     const labels = sources.namespaces.get('', namespace)?.metadata.labels;
     const isOn = namespace === client.metadata.namespace || joined.some((label) => labels?.[label] !== undefined);
     return isOn ? own.slice(0, MAX_SHARING_A_NAME) : [];

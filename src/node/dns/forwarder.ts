@@ -7,7 +7,6 @@ import { createSocket } from 'node:dgram';
 import { connect } from 'node:net';
 import type { Clock } from '../../base/clock.js';
 import { FairPool, type Holder } from '../../base/fair-pool.js';
-import { deferred } from '../../base/deferred.js';
 import type { Random } from '../../base/random.js';
 import { FrameReader, framed } from './tcp-frame.js';
 
@@ -83,7 +82,7 @@ export class Forwarder {
   ): Promise<Buffer | undefined> {
     const asked = Buffer.from(query);
     asked.writeUInt16BE(this.deps.random.int(65_536), 0);
-    const result = deferred<Buffer | undefined>();
+    const result = Promise.withResolvers<Buffer | undefined>();
     // This ignores its arguments: whatever error a socket reports, the next resolver is tried.
     const giveUp = () => result.resolve(undefined);
     const judge = (reply: Buffer) => {

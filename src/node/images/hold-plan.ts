@@ -11,7 +11,6 @@ import { INSPECT_IMAGE } from '../../api/skein/image-settings.js';
 import { isPeerNode } from '../../api/skein/node-kinds.js';
 import { SELF_IMAGE } from '../../api/skein/self-image.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
-import { groupBy } from '../../base/group-by.js';
 import { parseReference } from './reference.js';
 
 export interface Hold {
@@ -86,7 +85,7 @@ export function planHolds(own: string, { pods, nodes, copiesOf }: HoldFacts): Ho
   const peers = new Set(nodes.filter(isPeerNode).map(({ metadata }) => metadata.name));
   const holds: Hold[] = [];
   const awaited: string[] = [];
-  for (const [reference, all] of groupBy(pods.flatMap(usesOf), (use) => use.reference)) {
+  for (const [reference, all] of Map.groupBy(pods.flatMap(usesOf), (use) => use.reference)) {
     const uses = all.filter(({ hasRun }) => hasRun);
     const [first] = uses;
     if (uses.length < all.length) awaited.push(reference);

@@ -84,11 +84,14 @@ export class ImageHolder implements Service {
       reconcile: (namespace) => Promise.resolve(this.reconcile(namespace)),
     });
     this.group = new ServiceGroup(this.name, [this.pods, this.volumes, this.controller], deps.log);
-    const wake = (namespace: string | undefined) =>
-      void (namespace && this.controller.queue.addAfter(namespace, GATHER_MS));
+    const wake = (namespace: string | undefined) => {
+      if (namespace) this.controller.queue.addAfter(namespace, GATHER_MS);
+    };
     const ofPod = (pod: Pod | undefined) => pod && usesOf(pod).map(({ reference, hasRun }) => [reference, hasRun]);
     this.pods.addHandler({
-      onUpsert: (pod, before) => void (sameJson(ofPod(pod), ofPod(before)) || wake(pod.metadata.namespace)),
+      onUpsert: (pod, before) => {
+        if (!sameJson(ofPod(pod), ofPod(before))) wake(pod.metadata.namespace);
+      },
       onDelete: (pod) => wake(pod.metadata.namespace),
     });
     this.volumes.addHandler({
@@ -101,7 +104,9 @@ export class ImageHolder implements Service {
     const ofNode = (node: Node | undefined) =>
       node && [node.metadata.labels, node.spec, isReady(node), isPeerNode(node)];
     nodes.addHandler({
-      onUpsert: (node, before) => void (sameJson(ofNode(node), ofNode(before)) || wakeAll()),
+      onUpsert: (node, before) => {
+        if (!sameJson(ofNode(node), ofNode(before))) wakeAll();
+      },
       onDelete: wakeAll,
     });
   }

@@ -3,7 +3,6 @@
  * that has waited {@link MAX_WAIT_MS} starts beyond the limit if its namespace has none running.
  */
 import type { Clock } from '../../base/clock.js';
-import { deferred } from '../../base/deferred.js';
 
 export const MAX_WAIT_MS = 30_000;
 
@@ -24,7 +23,7 @@ export class PullSlots {
   ) {}
 
   async run<T>(namespaces: ReadonlySet<string>, work: () => Promise<T>): Promise<T> {
-    const started = deferred();
+    const started = Promise.withResolvers<void>();
     const pull: Pull = { namespaces, start: () => started.resolve(), isOverdue: false };
     this.waiting.add(pull);
     this.startWaiting();

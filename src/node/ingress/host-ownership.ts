@@ -7,7 +7,6 @@
  * of one Gateway count as one party, because the Gateway's `allowedRoutes` admitted them. Pure.
  */
 import type { Steps } from '../../base/steps.js';
-import { groupBy } from '../../base/group-by.js';
 import { admits, namesCovering, ownerOf, siteOf as recordedSite } from '../../api/gateway/host-record.js';
 import type { HostOwner, HostOwners } from '../../api/gateway/host-record.js';
 import { literalPrefix } from '../../api/gateway/regex.js';
@@ -55,7 +54,7 @@ function ownersFirst<T extends { readonly origin: Origin }>(
   entries: readonly T[],
   ownerFor: (entry: T) => HostOwner | undefined,
 ): T[] {
-  const byRole = groupBy(
+  const byRole = Map.groupBy(
     oldestFirst(entries),
     (one) => (ownerFor(one) ?? one.origin).namespace === one.origin.namespace,
   );
@@ -64,7 +63,7 @@ function ownersFirst<T extends { readonly origin: Origin }>(
 
 /** While the owner does not serve a name, as after `skein down`, its visitors must not reach another's catch-all. */
 function vacantHosts({ owners, webPorts }: Ownership, claims: readonly Claim[]): Claim[] {
-  const byHost = groupBy(claims, ({ host }) => host);
+  const byHost = Map.groupBy(claims, ({ host }) => host);
   return [...owners].flatMap(([site, { namespace }]) => {
     const [host = '', own] = site.split(':');
     const ports = own === undefined ? [...webPorts, 80, 443] : [Number(own)];

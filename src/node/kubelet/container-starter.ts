@@ -5,7 +5,6 @@ import { AWAIT_ATTACH, AWAIT_ATTACH_SECONDS } from '../../api/skein/docker-annot
 import { waitAtMost } from '../../base/at-most.js';
 import { backoffMs } from '../../base/backoff.js';
 import type { Clock } from '../../base/clock.js';
-import { deferred } from '../../base/deferred.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { IMAGE_INSPECTED, imageReportText, INSPECT_IMAGE } from '../../api/skein/image-settings.js';
 import { SECRETS } from '../../api/resource.js';
@@ -242,7 +241,7 @@ export class ContainerStarter {
 
   /** Waits for a client to attach. Aborting the result ends that attach; it is aborted if the pod has begun to end. */
   private async hold(state: PodState, id: string, name: string): Promise<AbortController> {
-    const attached = deferred();
+    const attached = Promise.withResolvers<void>();
     const failed = new AbortController();
     state.held = { id, name, release: () => attached.resolve(), failed: failed.signal };
     const released = unlessEnded(attached.promise, state.ending.signal);

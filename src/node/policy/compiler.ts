@@ -3,7 +3,6 @@
  * large cluster most changes are pods that start and end on other nodes, and cost this node only a check of its
  * selectors.
  */
-import { groupBy } from '../../base/group-by.js';
 import { atOnce } from '../../base/steps.js';
 import type { Stored } from '../../api/object.js';
 import { namespaceOf } from '../../api/skein/namespace-budget.js';
@@ -105,12 +104,12 @@ function inputsOf(
   { node, policies: all, pods: directory }: PolicyWorld,
   isQuarantined: IsQuarantined,
 ): Map<string, Inputs> {
-  const here = groupBy(
+  const here = Map.groupBy(
     [...directory.ofNode(node)].filter(({ addresses }) => addresses.length > 0),
     ({ namespace }) => namespace,
   );
   const inputs = new Map<string, Inputs>();
-  for (const [namespace, policies] of groupBy(all, namespaceOf)) {
+  for (const [namespace, policies] of Map.groupBy(all, namespaceOf)) {
     const pods = here.get(namespace);
     if (!pods) continue;
     inputs.set(namespace, { policies, pods, quarantined: policies.filter((one) => isQuarantined(subjectOf(one))) });

@@ -5,7 +5,6 @@
  * A policy that does not fit fails closed: it still isolates its pods, and allows nothing. If even its pod selector is
  * too costly to evaluate, it isolates all pods of the namespace.
  */
-import { groupBy } from '../../base/group-by.js';
 import type { Stored } from '../../api/object.js';
 import { compareAge, Ledger, namespaceOf, type Budget } from '../../api/skein/namespace-budget.js';
 import { NETWORKPOLICIES } from '../../api/resource.js';
@@ -134,14 +133,14 @@ class Estimate {
    * A policy that selects only some pods of a chain splits it, and each part has a copy of the older policies' rules.
    */
   plan(size: PolicySize, selected: readonly PolicyPod[]): { readonly cost: number; commit(): void } {
-    const variants = groupBy(selected, ({ ports }) => (size.namedRules > 0 ? portsKey(ports) : ''));
+    const variants = Map.groupBy(selected, ({ ports }) => (size.namedRules > 0 ? portsKey(ports) : ''));
     const moves: { from: Chain; to: Chain; pods: PolicyPod[] }[] = [];
     const moved = new Map<Chain, number>();
     let [compiled, copied] = [0, 0];
     for (const variant of variants.values()) {
       const own = size.rules + size.namedRules * (variant[0]?.ports.length ?? 0);
       compiled += own;
-      for (const [from, pods] of groupBy(variant, (pod) => this.chains.get(pod) as Chain)) {
+      for (const [from, pods] of Map.groupBy(variant, (pod) => this.chains.get(pod) as Chain)) {
         moves.push({ from, pods, to: { pods: pods.length, size: from.size + own } });
         moved.set(from, (moved.get(from) ?? 0) + pods.length);
         copied += from.size + own;

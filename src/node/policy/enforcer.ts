@@ -10,7 +10,6 @@
 import type { FaultReporter } from '../../api/problems/node-faults.js';
 import type { Clock } from '../../base/clock.js';
 import { CommandError, type Command } from '../../platform/host/command.js';
-import { deferred, type Deferred } from '../../base/deferred.js';
 import type { Service } from '../../base/lifecycle.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
@@ -76,7 +75,7 @@ export class PolicyNotInPlaceError extends Error {
 
 interface Waiting {
   readonly pod: PodName;
-  readonly done: Deferred<void>;
+  readonly done: PromiseWithResolvers<void>;
 }
 
 /** What the enforcer knew when it began a table. */
@@ -176,7 +175,7 @@ export class PolicyEnforcer implements Service {
     const { items } = await this.deps.client.list(NETWORKPOLICIES, { resourceVersion: '0' });
     if (items.length === 0) return;
     const { waitMs = 10_000 } = this.options;
-    const waiting: Waiting = { pod, done: deferred() };
+    const waiting: Waiting = { pod, done: Promise.withResolvers<void>() };
     const cancel = this.deps.clock.timer(waitMs, () =>
       waiting.done.reject(
         new PolicyNotInPlaceError(`the pod's network policies are not in place after ${waitMs / 1000} s`),

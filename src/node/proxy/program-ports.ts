@@ -8,7 +8,6 @@
 import type { FaultReporter } from '../../api/problems/node-faults.js';
 import { portsInUseMessage, portText } from '../../api/skein/blocked-ports.js';
 import type { Cancel, Clock } from '../../base/clock.js';
-import { groupBy } from '../../base/group-by.js';
 import { specialRangeOf, type IpAddress } from '../../base/ip-address.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { runOrThrow, type Command } from '../../platform/host/command.js';
@@ -127,7 +126,7 @@ export class ProgramPorts {
   private async scan(): Promise<void> {
     try {
       const found = parseListeners(await runOrThrow(this.deps.command, 'ss', ['-Hlntue']));
-      this.listeners = groupBy(found, ({ port }) => port);
+      this.listeners = Map.groupBy(found, ({ port }) => port);
       this.failure = undefined;
     } catch (cause) {
       const error = errorText(cause);

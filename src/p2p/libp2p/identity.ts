@@ -1,5 +1,4 @@
 /** A peer's cryptographic identity: an Ed25519 key whose public half is the peer id. */
-import '../../base/polyfill.js';
 import { hkdfSync } from 'node:crypto';
 import { generateKeyPair, privateKeyFromProtobuf, privateKeyToProtobuf } from '@libp2p/crypto/keys';
 import { peerIdFromPrivateKey } from '@libp2p/peer-id';

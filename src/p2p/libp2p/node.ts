@@ -1,5 +1,4 @@
 /** The libp2p node with the settings that were measured to hold at 3 to 20 peers. */
-import '../../base/polyfill.js';
 import type { CircuitRelayTransportComponents } from '@libp2p/circuit-relay-v2';
 import { privateKeyFromProtobuf } from '@libp2p/crypto/keys';
 import { gossipsub, type GossipSub } from '@libp2p/gossipsub';

@@ -6,7 +6,6 @@
  * Stronger than promised: while a connection lasts there are no gaps in a channel either (a broken stream ends the
  * connection). A message must not be changed after it was given to `send` or `publish`.
  */
-import '../../base/polyfill.js';
 import type { Duplex } from 'node:stream';
 import type { Connection, Stream } from '@libp2p/interface';
 import { shareOf } from '../../base/memory-budget.js';

@@ -30,14 +30,12 @@ const FRUGAL_START = [...FRUGAL, '--max-semi-space-size=1', '--single-threaded',
 
 /**
  * Restarts this program in the same process, with allocator and engine settings that retain little memory, unless
- * something other than the service's unit has configured the allocator. This needs Node.js 22.15 or later; on earlier
- * versions it does nothing.
+ * something other than the service's unit has configured the allocator.
  */
 export function restartFrugal(): void {
-  const { execve } = process as { execve?: (file: string, args: readonly string[], env: NodeJS.ProcessEnv) => never };
-  if (!execve || Object.entries(ALLOCATOR).some(([name, value]) => (process.env[name] ?? value) !== value)) return;
+  if (Object.entries(ALLOCATOR).some(([name, value]) => (process.env[name] ?? value) !== value)) return;
   const args = [process.execPath, ...FRUGAL_START, ...process.execArgv, ...process.argv.slice(1)];
-  execve.call(process, process.execPath, args, { ...process.env, ...FRUGAL_ALLOCATOR });
+  process.execve?.(process.execPath, args, { ...process.env, ...FRUGAL_ALLOCATOR });
 }
 
 /** Keeps child processes from inheriting this process's allocator settings. */

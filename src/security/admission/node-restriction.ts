@@ -138,8 +138,13 @@ function checkEviction(attributes: AdmissionAttributes, node: string, lookups: A
 /** The claim without what a kubelet reports about its expansion. */
 function withoutExpansion(object: KubeObject | undefined): unknown {
   const { metadata, spec, status } = (object ?? { metadata: {} }) as PersistentVolumeClaim;
-  const { capacity, conditions, allocatedResources, allocatedResourceStatuses, ...rest } = status ?? {};
-  void [capacity, conditions, allocatedResources, allocatedResourceStatuses];
+  const {
+    capacity: _capacity,
+    conditions: _conditions,
+    allocatedResources: _resources,
+    allocatedResourceStatuses: _statuses,
+    ...rest
+  } = status ?? {};
   const { labels, annotations, ownerReferences, finalizers } = metadata;
   return { labels, annotations, ownerReferences, finalizers, spec, status: rest };
 }

@@ -8,7 +8,6 @@
 import type { KubeObject } from '../../api/object.js';
 import { podReferences } from '../../api/pod-references.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
-import { groupBy } from '../../base/group-by.js';
 import type { OneSide } from '../crdt/conflicts.js';
 import { parseKey } from '../object-store.js';
 import type { ObjectTable } from '../object-table.js';
@@ -44,7 +43,7 @@ export class DataSides {
   private readonly offered: ReadonlyMap<string, readonly ObjectRecord[]>;
 
   constructor(private readonly deps: Deps) {
-    this.offered = groupBy([...deps.offered.values()], ({ key }) => key.slice(0, key.lastIndexOf('/')));
+    this.offered = Map.groupBy([...deps.offered.values()], ({ key }) => key.slice(0, key.lastIndexOf('/')));
   }
 
   /** The side whose volumes were made with the object of this key, if that is clear. */

@@ -250,7 +250,9 @@ export class Requests {
     const abort = new AbortController();
     const cancel = clock.timer(options.resendMs, () => abort.abort());
     const isCurrent = () => this.locate.answering !== undefined && sameEpoch(this.locate.answering, epoch);
-    const hurry = () => void (isCurrent() && this.finish(entry, answer));
+    const hurry = () => {
+      if (isCurrent()) this.finish(entry, answer);
+    };
     // A request that was sent again for its body has waited already.
     const cancelHurry = this.context.isUrgent?.(entry.request)
       ? clock.timer(entry.full ? 0 : URGENT_MS, hurry)

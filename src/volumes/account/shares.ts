@@ -5,7 +5,6 @@
  * gives exact figures. With more, data that only older snapshots share is found as the part that nothing explains.
  */
 import { POOL_PARTS, type PoolPart } from '../../api/storage/pool-use.js';
-import { groupBy } from '../../base/group-by.js';
 
 export interface Subvolume {
   /** Relative to the pool. */
@@ -58,7 +57,7 @@ function familiesOf(members: readonly Member[]): Member[][] {
     for (const other of [parentUuid, volume && `volume ${volume}`])
       if (other && rootOf(other) !== rootOf(uuid)) links.set(rootOf(uuid), rootOf(other));
   }
-  return [...groupBy(members, ({ uuid }) => rootOf(uuid)).values()];
+  return [...Map.groupBy(members, ({ uuid }) => rootOf(uuid)).values()];
 }
 
 /** The first has all that it refers to. Of what the others share without it, the one that shares most gets its part. */

@@ -102,7 +102,10 @@ export class UnpackPlan {
     const { type, path, target, size } = entry;
     const names = namesIn(path);
     if (names[0] === STAGING) return;
-    if (type === 'device') return void this.devices++;
+    if (type === 'device') {
+      this.devices++;
+      return;
+    }
     if (type === 'directory') {
       yield* this.goTo(names);
       return this.hold([...this.attributes(entry, '.')]);

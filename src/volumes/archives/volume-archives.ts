@@ -19,7 +19,6 @@ import type { Trash } from '../trash/trash.js';
 import type { NodeHandlers, ParametersOf } from '../../client/node-calls/calls.js';
 import { NESTED_TEXT } from '../../api/storage/claims.js';
 import { bytesText } from '../../base/bytes-text.js';
-import { deferred } from '../../base/deferred.js';
 import { Refusal } from './archive-error.js';
 import { DirectorySaver, INSTANT_VOLUME, type DirectorySaverDeps } from './directory-saver.js';
 import { expectedVolume, type ExpectedVolume, type ExpectedVolumeDeps } from './expected-volume.js';
@@ -130,7 +129,7 @@ class VolumeArchives {
 
   /** Resolves as soon as the archive begins. The snapshot behind it is kept until the stream has ended. */
   save(volume: string, orOutdated: boolean): Promise<Readable> {
-    const begun = deferred<Readable>();
+    const begun = Promise.withResolvers<Readable>();
     const content = new PassThrough().on('error', () => undefined);
     const send = async (still: string) => {
       begun.resolve(content);

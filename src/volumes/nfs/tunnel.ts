@@ -1,6 +1,7 @@
 /** The loopback address at which this machine's kernel finds one volume's NFS server, wherever that runs. */
 import type { Socket } from 'node:net';
-import { Duplex, PassThrough } from 'node:stream';
+import { type Duplex, PassThrough } from 'node:stream';
+import { duplexOf } from '../../base/duplex.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { ConnectionLimit } from '../../platform/net/connection-limit.js';
 import { resetConnection } from '../../platform/net/relay.js';
@@ -77,6 +78,6 @@ export class NfsTunnel {
     const options = { data: new PassThrough(), signal: ended.signal };
     const answer = await this.deps.calls.call(node, 'nfs.connect', { volume: this.volume }, options);
     this.note(node, answer);
-    return Duplex.from({ readable: answer.content, writable: options.data });
+    return duplexOf({ readable: answer.content, writable: options.data });
   }
 }

@@ -9,7 +9,6 @@ import { DEFAULT_POINTS, MAX_POINTS, pointsOf, type PointChoice } from '../../ap
 import type { PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import type { StorageClass } from '../../api/types/storage-v1.js';
 import type { Cancel, Clock } from '../../base/clock.js';
-import { groupBy } from '../../base/group-by.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { EventRecorder } from '../../client/event-recorder.js';
@@ -176,7 +175,7 @@ export class PointKeeper implements Service {
       if ((await this.attempt(nameOf(point), () => points.disk.erase(point), TEND_MS)) === undefined)
         erased.push(point);
     if (erased.length === 0) throw new Error('no point could be erased');
-    for (const [volume, { length }] of groupBy(erased, (point) => point.volume)) {
+    for (const [volume, { length }] of Map.groupBy(erased, (point) => point.volume)) {
       const text = `Node ${this.node} is short of room, so it dropped ${length} ${length === 1 ? 'point' : 'points'} of this claim.`;
       warnClaim(events, volumes.get('', volume), 'VolumePointsDropped', text);
     }
@@ -212,7 +211,7 @@ export class PointKeeper implements Service {
     if ((this.hasRecovered && !this.hasPoints && wanting.length === 0) || !(await pool.hasBtrfs())) return;
     this.hasRecovered ||= (await this.attempt('recovery', () => disk.finishReplacing())) === undefined;
     await disk.finishErasing();
-    const byVolume = groupBy(await points.disk.list(), ({ volume }) => volume);
+    const byVolume = Map.groupBy(await points.disk.list(), ({ volume }) => volume);
     this.hasPoints = byVolume.size > 0;
 
     this.skipped = new Map([...this.skipped].filter(([volume]) => volumes.get('', volume)));
@@ -221,7 +220,7 @@ export class PointKeeper implements Service {
     const projectOf = (one: PersistentVolume) =>
       `project ${one.spec?.claimRef?.namespace}/${this.claimOf(one)?.metadata.labels?.[PROJECT_LABEL] ?? ''}`;
     const scheduled = wanting.filter((one) => !this.isUnscheduled(handleOf(one)));
-    for (const [name, project] of groupBy(scheduled, projectOf)) {
+    for (const [name, project] of Map.groupBy(scheduled, projectOf)) {
       const why = await this.attempt(name, () => this.takeDue(project, byVolume));
       if (why !== undefined) for (const one of project) missing.set(handleOf(one), this.failedText(why));
     }

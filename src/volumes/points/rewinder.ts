@@ -10,7 +10,6 @@ import { MAX_GROUP } from '../../api/storage/lease-notes.js';
 import { pointText } from '../../api/storage/points.js';
 import type { PersistentVolume } from '../../api/types/core-v1.js';
 import type { Clock } from '../../base/clock.js';
-import { groupBy } from '../../base/group-by.js';
 import { KeyedMutex } from '../../base/keyed-mutex.js';
 import type { Lister } from '../../client/informer.js';
 import { VolumeBusyError } from '../mounts/payloads.js';
@@ -116,7 +115,7 @@ export class Rewinder {
       if (why !== undefined) throw new Refused(`the volume ${volume} can have no point: ${why}`);
       wanted.push({ ...occasion, volume, owner: ownerOf(object), alone: isSharedOverNfs(object) ? volume : '' });
     }
-    for (const set of groupBy(wanted, ({ alone }) => alone).values())
+    for (const set of Map.groupBy(wanted, ({ alone }) => alone).values())
       for (let at = 0; at < set.length; at += MAX_GROUP) await points.take(set.slice(at, at + MAX_GROUP));
   }
 

@@ -93,7 +93,8 @@ export class FlashWear implements Service {
 
   start(): Promise<void> {
     this.cancel = this.deps.clock.interval(READ_MS, () => {
-      this.looking ??= this.look()
+      if (this.looking) return;
+      this.looking = this.look()
         .catch((error: unknown) => this.deps.log.debug('failed to measure disk wear', { error: errorText(error) }))
         .finally(() => (this.looking = undefined));
     });

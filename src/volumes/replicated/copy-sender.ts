@@ -3,7 +3,6 @@
  * of a volume at a time. A transfer has no deadline: the call ends it when it stalls.
  */
 import { withTimeout, type Clock } from '../../base/clock.js';
-import { deferred } from '../../base/deferred.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Stored } from '../../api/object.js';
 import type { Node } from '../../api/types/core-v1.js';
@@ -122,7 +121,7 @@ export class CopySender {
     const { clock, log } = this.deps;
     const { parts, takenMs, isAnyWaiting, onArrived } = shipment;
     const sent = new Map<string, number>();
-    const enough = deferred();
+    const enough = Promise.withResolvers<void>();
     const all = targets.map(async (target) => {
       const abort = new AbortController();
       const sendings = parts.map(({ volume, number }) => ({ volume, number, target, abort }));

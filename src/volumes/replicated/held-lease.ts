@@ -173,7 +173,8 @@ export class HeldLease {
     }
     // This is not left to the next renewal, which may be waiting for a response that never comes.
     if (tenure.isUnfenced) void this.fenceIfReplaceable();
-    if (tenure.isRenewalDue) this.renewing ??= this.tryToRenew(true).finally(() => (this.renewing = undefined));
+    if (tenure.isRenewalDue && !this.renewing)
+      this.renewing = this.tryToRenew(true).finally(() => (this.renewing = undefined));
   }
 
   /** Gives an unfenced volume a deadline if this machine is no longer in every majority, as when it was removed. */
@@ -355,7 +356,9 @@ export class HeldLease {
   /** False when the API did not answer. */
   private async tryToRenew(mayProve = false): Promise<boolean> {
     try {
-      await this.inTurn(async () => void ((mayProve && (await this.prove())) || (await this.renew())));
+      await this.inTurn(async () => {
+        if (!(mayProve && (await this.prove()))) await this.renew();
+      });
       return true;
     } catch (error) {
       this.lastFailure = errorText((error instanceof Error && error.cause) || error);

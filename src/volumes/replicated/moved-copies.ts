@@ -38,7 +38,8 @@ export class MovedCopies implements Service {
 
   start(): Promise<void> {
     this.cancel = this.deps.clock.interval(MOVED_LOOK_MS, () => {
-      this.looking ??= this.look().finally(() => (this.looking = undefined));
+      if (this.looking) return;
+      this.looking = this.look().finally(() => (this.looking = undefined));
     });
     return Promise.resolve();
   }

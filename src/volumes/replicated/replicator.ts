@@ -3,7 +3,6 @@
  * `syncSeconds` and when its pods have gone, and tells the Leases and the claims how far the copies have come.
  */
 import type { Cancel } from '../../base/clock.js';
-import { groupBy } from '../../base/group-by.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
 import type { Labels, Metrics } from '../../base/metrics.js';
@@ -330,7 +329,7 @@ export class Replicator implements Service {
       // A volume that is deleted, or lost beyond a common failover, leaves its group at once.
       const larger = members.find(({ group }) => group.some((one) => !names.includes(one)))?.group;
       if (!larger) return leases.merge(names);
-      return leases.split([...groupBy(larger, (one) => String(names.includes(one))).values()], grants);
+      return leases.split([...Map.groupBy(larger, (one) => String(names.includes(one))).values()], grants);
     }
     const [first = '', ...others] = names;
     // Former siblings must not hold up a failover.
@@ -370,7 +369,7 @@ export class Replicator implements Service {
   private partsOf(names: readonly string[], uses: Uses): Uses {
     const groupOf = joined(this.groupable(uses));
     const used = new Set(uses.flat());
-    return [...groupBy(names, (one) => (used.has(one) ? groupOf(one).join() : '')).values()];
+    return [...Map.groupBy(names, (one) => (used.has(one) ? groupOf(one).join() : '')).values()];
   }
 
   private async hasGrown(names: readonly string[]): Promise<boolean> {

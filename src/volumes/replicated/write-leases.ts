@@ -3,7 +3,6 @@
  * and released, and grants them to pods. Whatever is asked for one volume applies to its whole group.
  */
 import type { Cancel } from '../../base/clock.js';
-import { deferred } from '../../base/deferred.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
 import { recordNameOf, type LeaseNotes } from '../../api/storage/lease-notes.js';
@@ -56,7 +55,7 @@ export class WriteLeases implements Service {
   private granted = 0;
   /** By volume, what {@link grants} was when a pod or a load last got it from this agent. */
   private readonly used = new Map<string, number>();
-  private changed = deferred();
+  private changed = Promise.withResolvers<void>();
   private sweeping: Promise<void> | undefined;
 
   constructor(
@@ -108,7 +107,8 @@ export class WriteLeases implements Service {
         this.checkUnheld();
       }),
       clock.interval(SWEEP_MS, () => {
-        this.sweeping ??= this.holdings
+        if (this.sweeping) return;
+        this.sweeping = this.holdings
           .endAbandoned()
           .catch((error: unknown) => this.deps.log.warn('failed to end frozen writers', { error: errorText(error) }))
           .finally(() => (this.sweeping = undefined));
@@ -405,7 +405,7 @@ export class WriteLeases implements Service {
 
   private wake(): void {
     this.changed.resolve();
-    this.changed = deferred();
+    this.changed = Promise.withResolvers<void>();
   }
 
   private event(ms: number): Promise<void> {

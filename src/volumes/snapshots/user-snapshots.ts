@@ -80,7 +80,10 @@ export class UserSnapshots implements SnapshotData {
     try {
       const difference =
         number && (await snapshots.sendAgainst({ volume: snapshot, number: ONLY }, { volume, number }));
-      if (difference) return void (await transport.send(node, snapshot, ONLY, difference));
+      if (difference) {
+        await transport.send(node, snapshot, ONLY, difference);
+        return;
+      }
     } catch (error) {
       if (isNoRoom(error) || isRefused(error)) throw error;
       log.info('incremental send failed, sending the whole snapshot', { snapshot, to: node, error: errorText(error) });

@@ -3,7 +3,6 @@
  * about the same time, and only briefly.
  */
 import type { Cancel, Clock } from '../../base/clock.js';
-import { deferred } from '../../base/deferred.js';
 
 const WAIT_MS = 250;
 /** A copy that takes longer is large, and is not waited for. */
@@ -39,7 +38,7 @@ export class SharedStep {
   }
 
   private plan(work: () => Promise<void>) {
-    const begun = deferred();
+    const begun = Promise.withResolvers<void>();
     const cancel = this.clock.timer(WAIT_MS, () => this.begin());
     return { done: begun.promise.then(work), begin: () => begun.resolve(), cancel };
   }

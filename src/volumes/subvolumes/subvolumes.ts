@@ -8,7 +8,6 @@ import { spawn } from 'node:child_process';
 import { dirname } from 'node:path';
 import { PassThrough, pipeline, Transform, type Readable } from 'node:stream';
 import { callbackify } from 'node:util';
-import { deferred } from '../../base/deferred.js';
 import { runOrThrow, type Command, type CommandOptions } from '../../platform/host/command.js';
 import { clearStaleGroups } from '../pool/btrfs-quotas.js';
 import { writeBack } from '../write-back.js';
@@ -62,7 +61,7 @@ export class Subvolumes {
 
   /** Whether the kernel finds no difference between the trees of two snapshots. */
   async isSame(snapshot: string, parent: string): Promise<boolean> {
-    const exited = deferred();
+    const exited = Promise.withResolvers<void>();
     let start = Buffer.of();
     try {
       for await (const chunk of this.send(snapshot, parent, undefined, () => exited.resolve())) {

@@ -1,6 +1,5 @@
 /** Decides which entry of the trash is erased next. Pure. */
 import type { TrashRecord } from '../../api/storage/trash.js';
-import { groupBy } from '../../base/group-by.js';
 import type { Area, Room, Space, Weight } from './trash-disk.js';
 
 export interface Entry extends TrashRecord {
@@ -100,7 +99,7 @@ export function nextPurge(
 
 /** The namespace that takes the most room gives up its oldest entry, but none that is tiny beside its others. */
 function forRoom(oldestFirst: readonly Entry[], { room, weights }: AreaState): Entry | undefined {
-  const namespaces = [...groupBy(oldestFirst, ({ claim }) => claim?.namespace ?? '').values()]
+  const namespaces = [...Map.groupBy(oldestFirst, ({ claim }) => claim?.namespace ?? '').values()]
     .map((entries) => gainsOf(entries, weights))
     .filter(({ bytes }) => bytes >= MIN_GAIN_BYTES)
     .sort((a, b) => b.bytes - a.bytes);

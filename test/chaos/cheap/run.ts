@@ -94,7 +94,7 @@ export class CheapRun {
     if (!keepLogs) await this.cluster.forgetLogs();
   }
 
-  private async upload(): Promise<void> {
+  async upload(): Promise<void> {
     const before = await this.pod();
     const harmBefore = await this.harm();
     const sinceMs = performance.now();
@@ -113,7 +113,7 @@ export class CheapRun {
     this.check((await this.commits.lostMs()) === undefined, 'commits are missing after the upload');
   }
 
-  private async import(): Promise<void> {
+  async import(): Promise<void> {
     await this.copyFollows();
     const host = await this.writer();
     const sinceMs = performance.now();
@@ -137,7 +137,7 @@ export class CheapRun {
     await this.judgeLoss('import', hasFailedOver ? MAX_LOSS_MS : 0);
   }
 
-  private async power(): Promise<void> {
+  async power(): Promise<void> {
     await this.copyFollows();
     const host = await this.writer();
     const sinceMs = performance.now();

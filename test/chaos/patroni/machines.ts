@@ -49,7 +49,8 @@ export class Machines {
     await Promise.all(hosts.map((host) => cluster.lab.cut(host)));
     if (cluster.isCheap) {
       await Promise.all(hosts.map((host) => cluster.lab.run('power-cut', host)));
-      return void (await Promise.all(agents.map((agent) => agent.kill())));
+      await Promise.all(agents.map((agent) => agent.kill()));
+      return;
     }
     await Promise.all(
       agents.map((agent) =>

@@ -275,7 +275,9 @@ export const rows: Rows = {
   'rs-collection': collection,
   'rs-adopt-release': async (t) => releases(await adopts(t, 'replicasets')),
   'rc-scale': (t) => scale(t, 'replicationcontrollers'),
-  'rc-adopt': async (t) => void (await adopts(t, 'replicationcontrollers')),
+  'rc-adopt': async (t) => {
+    await adopts(t, 'replicationcontrollers');
+  },
   'rc-release': async (t) => releases(await start(t, 'replicationcontrollers', 1)),
   'rc-lifecycle': (t) => lifecycle(t, 'replicationcontrollers'),
 };

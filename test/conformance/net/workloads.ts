@@ -129,7 +129,9 @@ async function guestbook(t: Context): Promise<void> {
 export const rows: Rows = {
   'rs-serve': serve('apps/v1', 'replicasets', { matchLabels: LABELS }),
   'rc-serve': serve('v1', 'replicationcontrollers', LABELS),
-  'cli-rc-create': async (t) => void (await created(t)),
+  'cli-rc-create': async (t) => {
+    await created(t);
+  },
   'cli-rc-scale': scale,
   'cli-expose': expose,
   'cli-guestbook': guestbook,

@@ -34,7 +34,9 @@ export async function startMachine(clock: Clock = systemClock) {
     subvolumeOf: (volume: string) => pool.find(volume),
   };
   const guard = new WriterGuard({ ...writers, command, monotonicMs: () => clock.monotonicMs() }, directory);
-  const takeFrozen: TakeFrozen = async (parts) => void (await guard.snapshotFrozen(parts));
+  const takeFrozen: TakeFrozen = async (parts) => {
+    await guard.snapshotFrozen(parts);
+  };
   const handlers = copyHandlers({ clock, random: systemRandom, command, pool, trash, stateOf, takeFrozen });
   const traffic = { receivedBytes: 0 };
   const server = await serveMethods(handlers);

@@ -10,7 +10,6 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { systemClock } from '../../../src/base/clock.js';
-import { deferred } from '../../../src/base/deferred.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { ContainerdRuntime } from '../../../src/node/runtime/containerd/containerd-runtime.js';
 import { METHODS } from '../../../src/node/runtime/containerd/api.js';
@@ -162,7 +161,7 @@ describe('containerd under pods', function () {
       (await client.call<{ containers: object[] }>(METHODS.listContainers, {})).containers.length;
     /** Tries, and resolves when the trial has its container; `then` stands for the making of its process. */
     const trial = (then: () => Promise<never>) => {
-      const reached = deferred<void>();
+      const reached = Promise.withResolvers<void>();
       const call: ContainerdClient['call'] = (method, ...rest) => {
         if (method !== METHODS.createTask) return client.call(method, ...rest);
         reached.resolve();

@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { systemClock } from '../../../src/base/clock.js';
-import { deferred } from '../../../src/base/deferred.js';
 import { errorText, silentLogger } from '../../../src/base/log.js';
 import { withheldCapabilities } from '../../../src/installation/cluster/node-container.js';
 import { ContainerdRuntime } from '../../../src/node/runtime/containerd/containerd-runtime.js';
@@ -176,7 +175,7 @@ for (const kind of ['containerd', 'docker'] as const) {
 
     it('does not let a command succeed without the end of its output, if the agent pauses as it exits', async () => {
       const sizes = (kind === 'docker' ? [1, 12, 13, 14, 15, 16, 17, 80] : [1, 2, 3]).map((size) => size * 100_000);
-      const allStarted = deferred();
+      const allStarted = Promise.withResolvers<void>();
       let started = 0;
       const outcomes = sizes.map(async (size) => {
         let bytes = -1;

@@ -10,7 +10,9 @@ transportContract('libp2p', async (count) => {
   const made: Libp2pTransport[] = [...transports];
   return {
     transports,
-    until: async (condition, what) => void (await until(what, condition)),
+    until: async (condition, what) => {
+      await until(what, condition);
+    },
     settle: () => new Promise((resolve) => setTimeout(resolve, 300)),
     // From outside, a process that ends in order looks like one that dies: its sockets close. kill -9 of real processes
     // is in test/integration/p2p.

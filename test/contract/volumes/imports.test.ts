@@ -14,7 +14,6 @@ import { COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { IMPORT_MARK } from '../../../src/api/storage/imports.js';
 import type { Volume } from '../../../src/api/types/core-v1.js';
 import { systemClock, type Clock } from '../../../src/base/clock.js';
-import { deferred } from '../../../src/base/deferred.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { exchange, type Send } from '../../../src/cli/compose/import/channel.js';
@@ -200,7 +199,9 @@ const quiet = () => undefined;
     );
     assert.deepEqual(await readdir(root), []);
     let second: ReturnType<typeof transfer> | undefined;
-    const hang = async () => void (await (second = transfer(ask, name, part, quiet)));
+    const hang = async () => {
+      await (second = transfer(ask, name, part, quiet));
+    };
     await assert.rejects(loadHalf(hang), /another import into this volume has begun/);
     assert.equal((await second)?.isEqual, true);
     assert.deepEqual(await readdir(root), ['big']);
@@ -208,7 +209,7 @@ const quiet = () => undefined;
 
   it('give one namespace two places, and end a load whose client sends nothing', async () => {
     const [first, second, third] = [await claimOf(), await claimOf(), await claimOf()];
-    const silence = deferred();
+    const silence = Promise.withResolvers<void>();
     const stalled = [first, second].map(({ name }) =>
       assert.rejects(ask({ action: 'load', claim: name }, { input: () => silence.promise }), /has stopped sending/),
     );

@@ -61,7 +61,9 @@ export async function dockerEngine(lab: Lab, host: number, program: string): Pro
       if (name === 'network') await lab.docker(host, 'network', 'create', 'shared');
     },
     up: (place) => compose(place, 'up', '--detach'),
-    down: async (place, ...flags) => void (await compose(place, 'down', ...flags)),
+    down: async (place, ...flags) => {
+      await compose(place, 'down', ...flags);
+    },
     type: ({ directory, env }, words) =>
       run(program, ['--project-directory', directory, ...words], {
         env: { ...env, DOCKER_HOST },
@@ -127,7 +129,9 @@ export function skeinEngine(cluster: Cluster, ...upFlags: string[]): Engine {
     type,
     // Some projects have keys that stop `up`, such as `dns` beside other services.
     up: (place) => skein(place, 'up', '--accept', ...upFlags),
-    down: async (place, ...flags) => void (await skein(place, 'down', ...flags)),
+    down: async (place, ...flags) => {
+      await skein(place, 'down', ...flags);
+    },
     async instances(name) {
       const path = `/api/v1/namespaces/${name}/pods?labelSelector=compose.skein.dev/service`;
       return (await (await cluster.api(1)).list(path)).flatMap(instancesOf);

@@ -86,7 +86,9 @@ export async function sftpServer(folder: string, address = '127.0.0.1'): Promise
     credentials: { passphrase: PASSPHRASE, sshKey: await readFile(sshKey, 'utf8') },
     flags: ['--passphrase-file', passphrase, '--ssh-key-file', sshKey, '--host-key-file', `${hostKey}.pub`],
     directory,
-    stop: async () => void (await once(server.close(), 'close')),
+    stop: async () => {
+      await once(server.close(), 'close');
+    },
   };
 }
 

@@ -105,7 +105,10 @@ export class IdentityProvider {
   async visit(address: string): Promise<void> {
     const cookies = new Map<string, string>();
     for (let url = new URL(address), form: URLSearchParams | undefined; ;) {
-      if (url.protocol === 'http:') return void (await (await fetch(url)).text());
+      if (url.protocol === 'http:') {
+        await (await fetch(url)).text();
+        return;
+      }
       const headers = { cookie: [...cookies.values()].join('; '), 'content-type': 'application/x-www-form-urlencoded' };
       const sent = request(url, { method: form ? 'POST' : 'GET', headers, ca: this.caPem, agent: false });
       const [answer] = (await once(sent.end(form?.toString()), 'response')) as [IncomingMessage];

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { createPublicKey, type JsonWebKey, verify } from 'node:crypto';
+import { createPublicKey, type webcrypto, verify } from 'node:crypto';
 import { NODES, PODS, SECRETS, SERVICEACCOUNTS } from '../../../src/api/resource.js';
 import type { TokenRequest, TokenReview } from '../../../src/api/types/authentication-v1.js';
 import { isPresent, KUBECTLS, startCluster, type TestCluster } from './cluster.js';
@@ -194,11 +194,11 @@ describe('service account tokens over HTTP', function () {
     const configuration = await call<Record<string, string>>('GET', '/.well-known/openid-configuration');
     assert.equal(configuration.body['issuer'], ISSUER);
     assert.equal(configuration.body['jwks_uri'], `${ISSUER}/openid/v1/jwks`);
-    const { body } = await call<{ keys: (JsonWebKey & { kid: string })[] }>('GET', '/openid/v1/jwks');
+    const { body } = await call<{ keys: (webcrypto.JsonWebKey & { kid: string })[] }>('GET', '/openid/v1/jwks');
     const [head = '', payload = '', signature = ''] = (await tokenOf('oidc', { audiences: ['x'] })).split('.');
     const { kid } = JSON.parse(Buffer.from(head, 'base64url').toString()) as { kid: string };
     const jwk = body.keys.find((key) => key.kid === kid);
-    const key = createPublicKey({ key: jwk as JsonWebKey, format: 'jwk' });
+    const key = createPublicKey({ key: jwk as webcrypto.JsonWebKey, format: 'jwk' });
     const data = Buffer.from(`${head}.${payload}`);
     const options = { key, dsaEncoding: 'ieee-p1363' } as const;
     assert.ok(verify('sha256', data, options, Buffer.from(signature, 'base64url')));

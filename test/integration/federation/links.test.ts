@@ -4,7 +4,6 @@ import { buffer } from 'node:stream/consumers';
 import { ApiError } from '../../../src/api/errors.js';
 import { SECRETS } from '../../../src/api/resource.js';
 import { systemClock } from '../../../src/base/clock.js';
-import { deferred } from '../../../src/base/deferred.js';
 import { seededRandom, systemRandom } from '../../../src/base/random.js';
 import { dial } from '../../../src/features/federation/links/handshake.js';
 import { MAX_CALL_BYTES, MAX_MESSAGE_BYTES } from '../../../src/features/federation/links/link.js';
@@ -127,7 +126,7 @@ describe('links', function () {
       server.onStream('no', () => Promise.reject(new ApiError(403, 'Forbidden', 'not offered\u001b')));
       server.onRequest('bug', () => Promise.reject(new Error('a secret')));
       server.onRequest('large', () => 'x'.repeat(MAX_MESSAGE_BYTES));
-      const [called, gone] = [deferred(), deferred()];
+      const [called, gone] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
       server.onRequest('hang', ({ signal }) => {
         signal.addEventListener('abort', () => gone.resolve());
         called.resolve();
@@ -158,7 +157,7 @@ describe('links', function () {
     });
 
     it('are refused while too many are being handled, also if their callers have gone', async () => {
-      const [link, done] = [world.links('b').get('a')!, deferred()];
+      const [link, done] = [world.links('b').get('a')!, Promise.withResolvers<void>()];
       let handled = 0;
       world.links('a').onRequest('slow', () => (handled++, done.promise));
       let refusal: unknown;

@@ -11,7 +11,7 @@ import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls, createSecureContext, type SecureContext } from 'node:tls';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { commandLine, MAIN } from '../../e2e/harness/program.js';
 import { eventually } from '../../support/eventually.js';
 import { freePort } from '../../support/ports.js';

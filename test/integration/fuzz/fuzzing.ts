@@ -1,6 +1,6 @@
 /** What the fuzzers of the listeners share. SKEIN_FUZZ_SCALE multiplies the number of cases; SKEIN_PROPERTY_SEED picks other ones. */
 import type { Duplex } from 'node:stream';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 const SCALE = Number(process.env['SKEIN_FUZZ_SCALE'] ?? 1);
 
@@ -10,7 +10,7 @@ export const FUZZ_TIMEOUT_MS = 120_000 * Math.max(1, SCALE);
 /** Failures are not shrunk: a listener that has crashed fails for every input. */
 export function fuzz<T>(runs: number, inputs: fc.Arbitrary<T>, property: (input: T) => Promise<void>): Promise<void> {
   const numRuns = Math.ceil(runs * SCALE);
-  return fc.assert(fc.asyncProperty(inputs, property), { numRuns, endOnFailure: true, timeout: 60_000 });
+  return fc.assert(fc.property(inputs, property), { numRuns, endOnFailure: true, plugins: [fc.timeout(60_000)] });
 }
 
 export const noise = fc.uint8Array({ maxLength: 300, size: 'max' }).map((bytes) => Buffer.from(bytes));

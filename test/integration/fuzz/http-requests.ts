@@ -1,5 +1,5 @@
 /** HTTP requests that get past the parser of Node.js and are odd in every other way. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { mutated } from '../../unit/fuzz/fuzz.js';
 
 export interface FuzzedRequest {

@@ -1,5 +1,5 @@
 /** Objects with the shape of their kind, whose values are mostly valid and sometimes hostile. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Secret } from '../../../src/api/types/core-v1.js';
 import { base64, type Certificate } from '../ingress/harness.js';
 

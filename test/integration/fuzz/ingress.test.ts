@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process';
 import { chmod, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Stored } from '../../../src/api/object.js';
 import { attach } from '../../../src/api/gateway/attachment.js';
 import type { Secret } from '../../../src/api/types/core-v1.js';
@@ -69,23 +69,23 @@ describe('fuzzing of Ingresses, routes and Secrets', function () {
 
   after(() => (directory ? rm(directory, { recursive: true, force: true }) : undefined));
 
-  function tableOf(seed: number) {
-    const sample = <T>(arbitrary: fc.Arbitrary<unknown>, numRuns: number) =>
-      JSON.parse(JSON.stringify(fc.sample(arbitrary, { seed, numRuns }))).map(
+  async function tableOf(seed: number) {
+    const sample = async <T>(arbitrary: fc.Arbitrary<unknown>, numRuns: number) =>
+      JSON.parse(JSON.stringify(await fc.sample(arbitrary, { seed, numRuns }))).map(
         (one: { metadata: object }, i: number) => ({
           ...one,
           metadata: { name: `o${i}`, ...one.metadata },
         }),
       ) as T[];
-    const secrets = sample<Secret>(objects.secret(certificate), objects.SECRET_NAMES.length);
+    const secrets = await sample<Secret>(objects.secret(certificate), objects.SECRET_NAMES.length);
     const secretOf = (namespace: string, name: string) =>
       namespace === 'victim' ? objects.tlsSecret(certificate) : secrets.find(({ metadata }) => metadata.name === name);
     const attached = attach({
       classes: [{ metadata: { name: 'skein' }, spec: { controllerName: 'skein.dev/gateway' } }],
-      gateways: sample<Gateway>(objects.gateway, 3),
-      httpRoutes: sample<Stored<HTTPRoute>>(objects.httpRoute, 30),
-      grpcRoutes: sample<Stored<GRPCRoute>>(objects.grpcRoute, 5),
-      tlsRoutes: sample<Stored<TLSRoute>>(objects.tlsRoute, 5),
+      gateways: await sample<Gateway>(objects.gateway, 3),
+      httpRoutes: await sample<Stored<HTTPRoute>>(objects.httpRoute, 30),
+      grpcRoutes: await sample<Stored<GRPCRoute>>(objects.grpcRoute, 5),
+      tlsRoutes: await sample<Stored<TLSRoute>>(objects.tlsRoute, 5),
       grants: [],
       reservedPorts: new Set(),
       labelsOf: () => ({}),
@@ -93,7 +93,7 @@ describe('fuzzing of Ingresses, routes and Secrets', function () {
       secretOf,
     });
     return mergeTables(
-      routesOf([VICTIM, ...sample<Ingress>(objects.ingress, 60)], secretOf, PORTS),
+      routesOf([VICTIM, ...(await sample<Ingress>(objects.ingress, 60))], secretOf, PORTS),
       gatewayRoutes(attached, { grants: [], addressOf: () => undefined, serviceOf: () => ({ metadata: {} }) }),
     );
   }
@@ -119,7 +119,7 @@ describe('fuzzing of Ingresses, routes and Secrets', function () {
         trustedProxies: seed % 3 ? [] : ['192.0.2.0/24'],
       },
     );
-    const problems = await applier.apply(tableOf(seed));
+    const problems = await applier.apply(await tableOf(seed));
     assert.ok(last && !problems.some(({ owner }) => owner === 'victim/shop'), `seed ${seed}`);
     return last;
   }

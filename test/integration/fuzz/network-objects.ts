@@ -1,5 +1,5 @@
 /** Services, EndpointSlices, Pods, Nodes and NetworkPolicies as a store might hold them: well-typed, and otherwise anything. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SOURCE_RANGES_ANNOTATION } from '../../../src/api/source-ranges.js';
 
 /** In every text that tries to become a line or an argument of its own. */
@@ -187,8 +187,8 @@ export const policy = fc.record({
 });
 
 /** The same objects for the same seed, as they come out of JSON, named `o0`, `o1`, … */
-export function sample<T>(objects: fc.Arbitrary<object>, seed: number, numRuns: number): T[] {
-  return fc.sample(objects, { seed, numRuns }).map((made, i) => {
+export async function sample<T>(objects: fc.Arbitrary<object>, seed: number, numRuns: number): Promise<T[]> {
+  return (await fc.sample(objects, { seed, numRuns })).map((made, i) => {
     const object = JSON.parse(JSON.stringify(made)) as { metadata?: object };
     return { ...object, metadata: { ...object.metadata, name: `o${i}`, uid: `u${i}` } } as T;
   });

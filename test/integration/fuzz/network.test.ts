@@ -64,13 +64,13 @@ describe('fuzzing of network configuration', function () {
     };
     let translations = 0;
     for (const seed of seeds(8)) {
-      const services = sample<Service>(objects.service, seed, 60);
-      const slices = sample<EndpointSlice>(objects.slice, seed, 300);
+      const services = await sample<Service>(objects.service, seed, 60);
+      const slices = await sample<EndpointSlice>(objects.slice, seed, 300);
       const slicesOf = (key: string) => slices.filter((_, i) => key.endsWith(`/o${i % 60}`));
       const sources = {
         services: lister(services),
         slices: lister(slices, slicesOf),
-        pods: lister(sample<Pod>(objects.pod, seed, 30)),
+        pods: lister(await sample<Pod>(objects.pod, seed, 30)),
       };
       for (const family of ['IPv4', 'IPv6'] as const) {
         const tracker = new StateTracker(sources, 'here', family);
@@ -107,10 +107,12 @@ describe('fuzzing of network configuration', function () {
     let allowances = 0;
     for (const seed of seeds(12)) {
       const pods = new PodDirectory();
-      for (const pod of sample<Stored<Pod>>(objects.pod, seed, 20)) pods.upsert(pod);
+      for (const pod of await sample<Stored<Pod>>(objects.pod, seed, 20)) pods.upsert(pod);
       const faulty = new FaultyPolicies();
-      const policies = sample<Stored<NetworkPolicy>>(objects.policy, seed, 20).map((one) => faulty.enforceable(one));
-      const nodeAddresses = sample<Node>(objects.node, seed, 5).flatMap(nodeAddressesOf);
+      const policies = (await sample<Stored<NetworkPolicy>>(objects.policy, seed, 20)).map((one) =>
+        faulty.enforceable(one),
+      );
+      const nodeAddresses = (await sample<Node>(objects.node, seed, 5)).flatMap(nodeAddressesOf);
       const steps = new PolicyCompiler().steps({ node: 'here', policies, namespaces, pods, nodeAddresses }, []);
       const text = renderTable(atOnce(steps).table);
       await accepted(seed, text, 'nft', '-c', '-f', '-');
@@ -147,7 +149,7 @@ describe('fuzzing of network configuration', function () {
         const good = at('good', lab.addressOf(2), `10.244.${100 + (seed % 100)}.0/24`);
         const nodes = [
           at('broadcast', '192.0.2.255', '10.244.99.0/24'),
-          ...sample<Stored<Node>>(objects.node, seed, 30),
+          ...(await sample<Stored<Node>>(objects.node, seed, 30)),
           good,
         ];
         const peers = nodes.map((node) => peerOf(node, ranges)).filter((peer) => typeof peer === 'object');
@@ -169,10 +171,10 @@ describe('fuzzing of network configuration', function () {
     }
   });
 
-  it('writes only well-formed lines into the hosts file and resolv.conf of any Pod', () => {
+  it('writes only well-formed lines into the hosts file and resolv.conf of any Pod', async () => {
     const cluster = { servers: ['10.96.0.10'], domain: 'cluster.local' };
     for (const seed of seeds(5)) {
-      for (const pod of sample<Stored<Pod>>(objects.pod, seed, 100)) {
+      for (const pod of await sample<Stored<Pod>>(objects.pod, seed, 100)) {
         const hosts = hostsFile(pod, ['10.244.1.2'], hostnameOf(pod, 'here'), domainOf(pod, cluster.domain), '');
         for (const line of hosts.split('\n').filter((one) => one !== '' && !one.startsWith('# '))) {
           assert.ok(

@@ -4,7 +4,7 @@ import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { decode, encode } from 'dns-packet';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { systemClock } from '../../../src/base/clock.js';
 import { requireAddress } from '../../../src/base/ip-address.js';
 import { silentLogger } from '../../../src/base/log.js';

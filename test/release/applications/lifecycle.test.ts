@@ -137,7 +137,9 @@ describe('real applications', function () {
   async function recovers(after: string): Promise<void> {
     let failed = 0;
     const answer = await until(`the site answers after ${after}`, () =>
-      request(sitePods.url(8090)).catch(() => void failed++),
+      request(sitePods.url(8090)).catch(() => {
+        failed++;
+      }),
     );
     visits++;
     assert.equal(answer.body, `1 ${visits} ${visits}`);

@@ -160,7 +160,9 @@ export function everyday(cluster: Cluster): void {
     const setBranch = (commit: string) => clone.git(['push', '-f', 'origin', `${commit}:refs/heads/main`]);
     let listings = 0;
     // The main process lists the branches, then the run, and then its fetch.
-    server.beforeListing = async () => void (++listings === 3 && (await setBranch(withdrawn)));
+    server.beforeListing = async () => {
+      if (++listings === 3) await setBranch(withdrawn);
+    };
     await git(['resume', 'diary']);
     await begins(withdrawn);
     await setBranch(listed);

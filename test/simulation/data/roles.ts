@@ -168,12 +168,16 @@ export class RoleChanges {
     this.repeatRemoval = undefined;
     if (refusal === undefined) {
       await this.untilMost((one) => !this.isRegisteredAt(one, peer));
-      return void (await this.call(at, (api) => api.revokeToken(token)));
+      await this.call(at, (api) => api.revokeToken(token));
+      return;
     }
     // The machine has dropped its token. That is harmless only if the removal failed too, which the whole cluster must tell.
     const isRevokedAt = ({ life }: SimPeer) => life?.replica.get(revokedPeerKey(peer.peerId)) !== undefined;
     while (!ledger.members.some(isRevokedAt) && !cluster.sim.isSettled(ledger.voters)) await world.sleep(250);
-    if (!ledger.members.some(isRevokedAt)) return void this.outcomes['role-kept']++;
+    if (!ledger.members.some(isRevokedAt)) {
+      this.outcomes['role-kept']++;
+      return;
+    }
     ledger.removed.add(peer);
     ledger.noteAbsence(peer.id, Infinity);
     if (refusal === 'expired-token') this.outcomes.stranded++;

@@ -44,7 +44,9 @@ class LightSite implements StageSite {
       const running = { id: this.container, state: 'running', pod: { namespace: SHOP } } as Container;
       return Promise.resolve({ sandboxes: [], containers: this.container ? [running] : [] });
     },
-    crash: (id: string) => void (this.container === id && (this.container = undefined)),
+    crash: (id: string) => {
+      if (this.container === id) this.container = undefined;
+    },
     stopContainer: (id: string) => Promise.resolve(this.runtime.crash(id)),
   };
 

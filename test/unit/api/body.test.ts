@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseBody, parseJsonBody, parseYamlBody, strictFindings } from '../../../src/api/body.js';
 
 describe('request bodies', () => {
@@ -31,8 +31,8 @@ describe('request bodies', () => {
     assert.deepEqual(parseYamlBody(forms).value, [2n ** 63n - 1n, 2n ** 63n - 1n, 2n ** 63n - 1n, 1e19]);
   });
 
-  it('find nothing in any value that has no duplicates', () => {
-    fc.assert(
+  it('find nothing in any value that has no duplicates', async () => {
+    await fc.assert(
       fc.property(fc.json({ maxDepth: 4 }), (text) => {
         assert.deepEqual(parseJsonBody(JSON.stringify(JSON.parse(text))).duplicates, []);
       }),

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { dnsWarnings, parseDnsSettings } from '../../../src/api/skein/dns-settings.js';
 
 describe('the settings of cluster DNS', () => {
@@ -22,13 +22,13 @@ describe('the settings of cluster DNS', () => {
     ]);
   });
 
-  it('take nothing but names and addresses from any text', () => {
+  it('take nothing but names and addresses from any text', async () => {
     const text = fc.oneof(
       fc.string(),
       fc.json(),
       fc.dictionary(fc.domain(), fc.jsonValue()).map((one) => JSON.stringify(one)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.record({ stubDomains: text, upstreamNameservers: text, rewrites: text }), (data) => {
         for (const word of [...parseDnsSettings(data).rewrites].flat()) assert.match(word, /^[-*.:a-z\d]+$/);
       }),

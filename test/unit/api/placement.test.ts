@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Stored } from '../../../src/api/object.js';
 import { canMove } from '../../../src/api/placement/move.js';
 import { mayRunOn } from '../../../src/api/placement/node-rules.js';
@@ -38,19 +38,19 @@ function schedulerAccepts(one: Stored<Pod>, machine: Stored<Node>, others: reado
 }
 
 /** Checks that two verdicts agree, and that the cases lead to both answers. */
-function agree<T>(cases: fc.Arbitrary<T>, verdicts: (one: T) => [boolean, boolean]): void {
+async function agree<T>(cases: fc.Arbitrary<T>, verdicts: (one: T) => [boolean, boolean]): Promise<void> {
   const seen = new Set<boolean>();
   const property = fc.property(cases, (one) => {
     const [ours, schedulers] = verdicts(one);
     seen.add(ours);
     assert.equal(ours, schedulers);
   });
-  fc.assert(property, { numRuns: 600 });
+  await fc.assert(property, { numRuns: 600 });
   assert.equal(seen.size, 2);
 }
 
 describe('placement', () => {
-  it("agrees with the scheduler's filters about an empty node", () => {
+  it("agrees with the scheduler's filters about an empty node", async () => {
     const specs = fc.record({
       nodeSelector: rarely(labels),
       affinity: rarely(affinity),
@@ -66,13 +66,13 @@ describe('placement', () => {
       }),
       status: fc.constant({ allocatable }),
     }) as fc.Arbitrary<Node>;
-    agree(fc.tuple(specs, nodes), ([spec, machine]) => [
+    await agree(fc.tuple(specs, nodes), ([spec, machine]) => [
       mayRunOn(podOf('p', spec))(machine),
       schedulerAccepts(podOf('p', spec), stored(machine)),
     ]);
   });
 
-  it('lets the kubelet admit what the scheduler places beside another pod, and nothing else', () => {
+  it('lets the kubelet admit what the scheduler places beside another pod, and nothing else', async () => {
     const port = fc.record({
       hostPort: fc.constantFrom(80, 81),
       hostIP: fc.constantFrom(undefined, '0.0.0.0', '127.0.0.1', '127.0.0.2'),
@@ -87,7 +87,7 @@ describe('placement', () => {
       overhead: rarely(requests),
     });
     const machine = { metadata: { name: 'a' }, status: { allocatable } };
-    agree(fc.tuple(specs, specs), ([first, second]) => {
+    await agree(fc.tuple(specs, specs), ([first, second]) => {
       const [others, one] = [[podOf('first', { ...first, nodeName: 'a' })], podOf('second', second)];
       return [admit(one, others, machine) === undefined, schedulerAccepts(one, stored<Node>(machine), others)];
     });

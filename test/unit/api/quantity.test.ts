@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Quantity, QuantityError, canonicalQuantity, parseQuantity } from '../../../src/api/quantity.js';
 
 describe('quantity', () => {
@@ -48,9 +48,9 @@ describe('quantity', () => {
     assert.equal(parseQuantity('-1500m').value, -1);
   });
 
-  it('is stable: the canonical form of a canonical form is itself and means the same', () => {
+  it('is stable: the canonical form of a canonical form is itself and means the same', async () => {
     const suffix = fc.constantFrom('', 'n', 'u', 'm', 'k', 'M', 'G', 'T', 'Ki', 'Mi', 'Gi', 'Ti', 'e3', 'e-3', 'E6');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: -99999, max: 99999 }), fc.nat(999), suffix, (whole, fraction, unit) => {
         const text = `${whole}.${fraction}${unit}`;
         const canonical = canonicalQuantity(text);
@@ -64,8 +64,8 @@ describe('quantity', () => {
     );
   });
 
-  it('adds and subtracts exactly and keeps the suffix family', () => {
-    fc.assert(
+  it('adds and subtracts exactly and keeps the suffix family', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 1e9 }), fc.integer({ min: 0, max: 1e9 }), (a, b) => {
         const sum = Quantity.ofMilli(a).add(Quantity.ofMilli(b));
         assert.equal(sum.milliValue, a + b);

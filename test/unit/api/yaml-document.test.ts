@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { stringify } from 'yaml';
 import { parseYamlBody } from '../../../src/api/body.js';
 
@@ -7,8 +7,8 @@ const valueOf = (text: string) => parseYamlBody(text).value;
 const lines = (count: number, line: (i: number) => string) => Array.from({ length: count }, (_, i) => line(i)).join('');
 
 describe('YAML request bodies', () => {
-  it('give back any JSON value that was written as YAML', () => {
-    fc.assert(
+  it('give back any JSON value that was written as YAML', async () => {
+    await fc.assert(
       fc.property(fc.json(), (json) => {
         const value: unknown = JSON.parse(json);
         assert.equal(JSON.stringify(valueOf(stringify(value, { version: '1.1' }))), JSON.stringify(value));

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { launchedCommand } from '../../../src/platform/host/launcher.js';
 import { backoffMs } from '../../../src/base/backoff.js';
 import { remainingMs, rfc3339, rfc3339Micro, systemClock } from '../../../src/base/clock.js';
@@ -85,8 +85,8 @@ describe("the machine's clock", () => {
 });
 
 describe('IPv4 arithmetic', () => {
-  it('reads what it writes', () => {
-    fc.assert(
+  it('reads what it writes', async () => {
+    await fc.assert(
       fc.property(fc.nat(2 ** 32 - 1), fc.integer({ min: 0, max: 32 }), (ip, prefix) => {
         assert.equal(parseIp(formatIp(ip)), ip);
         const cidr = parseCidr(`${formatIp(ip)}/${prefix}`);

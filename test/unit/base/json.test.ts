@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { exactInteger, jsonInteger, parseJson, stringifyJson } from '../../../src/base/json.js';
 
 const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
 
 describe('JSON with exact integers', () => {
-  it('keeps the digits of every int64, wherever it stands', () => {
-    fc.assert(
+  it('keeps the digits of every int64, wherever it stands', async () => {
+    await fc.assert(
       fc.property(int64, fc.string({ maxLength: 20 }), (value, text) => {
         const json = `{"a":${JSON.stringify(`${text}\\":${value}`)},"__proto__":[${value},{"b":${value}}]}`;
         assert.equal(stringifyJson(parseJson(json)), json);
@@ -24,8 +24,8 @@ describe('JSON with exact integers', () => {
     );
   });
 
-  it('reads what JSON.stringify wrote as JSON.parse does', () => {
-    fc.assert(
+  it('reads what JSON.stringify wrote as JSON.parse does', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), int64.map(Number), (value, large) => {
         const json = JSON.stringify([value, large]);
         assert.deepEqual(parseJson(json), JSON.parse(json));
@@ -38,9 +38,9 @@ describe('JSON with exact integers', () => {
     assert.deepEqual(parseJson(json), JSON.parse(json));
   });
 
-  it('writes everything beside a bigint as JSON.stringify does', () => {
+  it('writes everything beside a bigint as JSON.stringify does', async () => {
     const long = jsonInteger(9_007_199_254_740_993n);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.jsonValue(), fc.constantFrom(0, 4), (value, indent) => {
         const rest = { value, absent: undefined, holes: [undefined], date: new Date(0) };
         const expected = JSON.stringify({ long: 7, ...rest }, undefined, indent).replace('7', String(long));

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeText, TextEncodingError } from '../../../src/base/text.js';
 import { fuzz } from '../fuzz/fuzz.js';
 
@@ -21,8 +21,8 @@ const LINE_ENDS = { Unix: '\n', Windows: '\r\n', 'old Macs': '\r' };
 
 describe('text from users', () => {
   for (const [name, encode] of Object.entries(ENCODERS)) {
-    it(`is read from ${name} with a byte-order mark`, () => {
-      fuzz(texts, (text) => {
+    it(`is read from ${name} with a byte-order mark`, async () => {
+      await fuzz(texts, (text) => {
         const wanted = `a: ${text}`;
         const normal = wanted.replaceAll(/\r\n?/g, '\n');
         assert.equal(decodeText(encode(`\ufeff${wanted}`)), normal);
@@ -49,8 +49,8 @@ describe('text from users', () => {
       assert.throws(() => decodeText(bytes), /save the text as UTF-8/);
   });
 
-  it('is any bytes, without another failure', () => {
-    fuzz(fc.uint8Array({ maxLength: 40 }), (bytes) => {
+  it('is any bytes, without another failure', async () => {
+    await fuzz(fc.uint8Array({ maxLength: 40 }), (bytes) => {
       try {
         decodeText(bytes);
       } catch (error) {

@@ -308,10 +308,10 @@ Options:
     }).timeout(60_000);
 
     it('says in one line that Node.js is too old', async () => {
-      const old = `data:text/javascript,Object.defineProperty(process,'versions',{value:{node:'18.20.4'}})`;
+      const old = `data:text/javascript,Object.defineProperty(process,'versions',{value:{node:'24.24.0'}})`;
       const { code, out, err } = await spawned(['get', 'pods'], { NODE_OPTIONS: `--import=${old}` });
       assert.deepEqual([code, out], [1, '']);
-      assert.match(err, /^error: skein needs Node\.js 20\.19 or later; .*\n$/);
+      assert.match(err, /^error: skein needs Node\.js 26 or later; .*\n$/);
     }).timeout(60_000);
   });
 });

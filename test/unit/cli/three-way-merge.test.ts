@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { applyMergePatch } from '../../../src/api/patch/merge.js';
 import { applyStrategicMergePatch } from '../../../src/api/patch/strategic.js';
 import { KindRegistry } from '../../../src/api/schema/registry.js';
@@ -116,7 +116,7 @@ describe('the patch of apply', () => {
     assert.deepEqual(applyMergePatch(live, patch), { spec: { list: [{ name: 'a', x: 1 }], kept: 1 } });
   });
 
-  it('always ends where the manifest says, and has nothing to do afterwards', () => {
+  it('always ends where the manifest says, and has nothing to do afterwards', async () => {
     const item = fc.record({ name: fc.constantFrom('a', 'b', 'c', 'd'), image: fc.constantFrom('x', 'y') });
     const manifest = fc.record({
       metadata: fc.record({ labels: fc.dictionary(fc.constantFrom('k', 'l', 'm'), fc.constantFrom('1', '2')) }),
@@ -127,7 +127,7 @@ describe('the patch of apply', () => {
         }),
       }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(manifest, manifest, manifest, (last, wanted, others) => {
         // Live: the last manifest, and what others applied over it.
         const live = applyStrategicMergePatch({ schema: deployment }, last, others) as unknown as Fields;

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { deferred, type Deferred } from '../../../src/base/deferred.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { ApiError, conflict } from '../../../src/api/errors.js';
@@ -11,7 +10,7 @@ describe('a controller', () => {
   let clock: ManualClock;
   let controller: Controller;
   let ran: string[];
-  let synced: Deferred<void>;
+  let synced: PromiseWithResolvers<void>;
   let warnings: string[];
   let reconcile: (key: string, signal: AbortSignal) => Promise<ReconcileResult | void>;
 
@@ -35,7 +34,7 @@ describe('a controller', () => {
     clock = new ManualClock();
     ran = [];
     warnings = [];
-    synced = deferred();
+    synced = Promise.withResolvers<void>();
     reconcile = () => Promise.resolve();
   });
   afterEach(() => controller.stop());
@@ -107,10 +106,10 @@ describe('a controller', () => {
 
   it('never runs one key twice at once, and once more for what came meanwhile', async () => {
     synced.resolve();
-    const gates = new Map<string, Deferred<void>>();
+    const gates = new Map<string, PromiseWithResolvers<void>>();
     reconcile = async (key) => {
       assert.ok(!gates.has(key), `${key} runs twice`);
-      const gate = deferred();
+      const gate = Promise.withResolvers<void>();
       gates.set(key, gate);
       await gate.promise;
       gates.delete(key);

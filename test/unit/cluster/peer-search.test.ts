@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { PeerSearch, type PeerSearchDeps } from '../../../src/cluster/peer-search.js';
-import { deferred } from '../../../src/base/deferred.js';
 import { silentLogger } from '../../../src/base/log.js';
 import type { PeerId, PeerInfo } from '../../../src/p2p/transport.js';
 import { ManualClock } from '../../simulator/manual-clock.js';
@@ -51,7 +50,7 @@ describe('the search for peers', () => {
   });
 
   it('stops without waiting for a resolver or a token, and drops what they answer then', async () => {
-    const [names, peers] = [deferred<string[]>(), deferred<{ addresses: string[] }[]>()];
+    const [names, peers] = [Promise.withResolvers<string[]>(), Promise.withResolvers<{ addresses: string[] }[]>()];
     const asked: string[] = [];
     const resolve = () => (asked.push('name'), names.promise);
     const askToken = () => (asked.push('token'), peers.promise);

@@ -1,6 +1,6 @@
 /** Whatever users write stays text in every format of alerts, and no error quotes a receiver's URL. */
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { requestOf } from '../../../src/features/alerts/delivery/formats.js';
 import type { Message } from '../../../src/features/alerts/delivery/message.js';
 import { mailOf } from '../../../src/features/alerts/delivery/smtp.js';
@@ -64,8 +64,8 @@ function assertText(whole: string, { items }: Message): void {
 describe('fuzzed alerts', function () {
   this.timeout(120_000);
 
-  it('stay text for Slack, Discord, ntfy and a webhook, within their limits', () => {
-    fuzz(messages, (message) => {
+  it('stay text for Slack, Discord, ntfy and a webhook, within their limits', async () => {
+    await fuzz(messages, (message) => {
       const slack = bodyOf<{ text: string; mrkdwn: boolean }>('slack', message);
       assertText(slack.text, message);
       assert.doesNotMatch(slack.text, /[<>]|&(?!amp;|lt;|gt;)|@\w|\]\(/);
@@ -107,9 +107,9 @@ describe('fuzzed alerts', function () {
     await fuzzAsync(messages, property, Math.ceil(30 * FUZZ_SCALE));
   });
 
-  it('are refused for a bad URL without quoting it', () => {
+  it('are refused for a bad URL without quoting it', async () => {
     const urls = mutated(['https://u:SECRET@[::1]:8/SECRET?SECRET', 'smtp://u:SECRET%2f@127.0.0.1:25']);
-    fuzz(fc.tuple(fc.constantFrom(...RECEIVER_TYPES), urls), ([type, url]) => {
+    await fuzz(fc.tuple(fc.constantFrom(...RECEIVER_TYPES), urls), ([type, url]) => {
       const mail = type === 'smtp' ? { from: 'a@b.org', to: 'c@d.org' } : {};
       try {
         assert.match(parseReceiver('r', { type, url: url.toString(), ...mail }).url.protocol, /^(http|smtp)s?:$/);

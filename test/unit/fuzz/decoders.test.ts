@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseBody, parseJsonBody, parseYamlBody } from '../../../src/api/body.js';
 import { encodeProtobuf } from '../../../src/api/protobuf/encode.js';
 import type { KubeObject } from '../../../src/api/object.js';
@@ -64,12 +64,12 @@ describe('decoders under garbage', () => {
   if (!pods || !deployments) throw new Error('the registry has no pods');
   const garbage = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes));
 
-  it('refuse JSON that is none with a 400', () => {
-    fuzz(fc.oneof(mutated(JSON_SEEDS), garbage), (bytes) => refusesOrReturns(() => parseJsonBody(bytes)));
+  it('refuse JSON that is none with a 400', async () => {
+    await fuzz(fc.oneof(mutated(JSON_SEEDS), garbage), (bytes) => refusesOrReturns(() => parseJsonBody(bytes)));
   });
 
-  it('refuse YAML that is none with a 400', () => {
-    fuzz(fc.oneof(mutated(YAML_SEEDS), garbage), (bytes) => refusesOrReturns(() => parseYamlBody(bytes)), [
+  it('refuse YAML that is none with a 400', async () => {
+    await fuzz(fc.oneof(mutated(YAML_SEEDS), garbage), (bytes) => refusesOrReturns(() => parseYamlBody(bytes)), [
       Buffer.from('? ? ? ?'),
       Buffer.from('a: !!int x\n'),
       Buffer.from('{'.repeat(5_000)),
@@ -78,25 +78,25 @@ describe('decoders under garbage', () => {
     ]);
   });
 
-  it('refuse protobuf that is none with a 400', () => {
+  it('refuse protobuf that is none with a 400', async () => {
     const type = 'application/vnd.kubernetes.protobuf';
     const bytes = fc.oneof(
       mutated(PROTOBUF_SEEDS),
       garbage.map((rest) => Buffer.concat([Buffer.from('k8s\0'), rest])),
     );
-    fuzz(bytes, (body) => refusesOrReturns(() => parseBody(body, type)));
+    await fuzz(bytes, (body) => refusesOrReturns(() => parseBody(body, type)));
   });
 
-  it('turn any JSON value into an object of its kind, or refuse it', () => {
+  it('turn any JSON value into an object of its kind, or refuse it', async () => {
     const values = fc.oneof(fc.jsonValue({ maxDepth: 5 }), mutatedObject(POD));
-    fuzz(values, (value) => {
+    await fuzz(values, (value) => {
       for (const mode of ['Strict', 'Warn', 'Ignore'] as const) {
         refusesOrReturns(() => decodeObject(pods, value, mode));
       }
     });
   });
 
-  it('apply any patch to an object, or refuse it, and leave the object alone', () => {
+  it('apply any patch to an object, or refuse it, and leave the object alone', async () => {
     const frozen = deepFreeze(structuredClone(POD)) as KubeObject;
     const operation = fc.record(
       {
@@ -107,10 +107,10 @@ describe('decoders under garbage', () => {
       },
       { requiredKeys: ['op'] },
     );
-    fuzz(fc.oneof(fc.array(operation, { maxLength: 8 }), fc.jsonValue()), (patch) => {
+    await fuzz(fc.oneof(fc.array(operation, { maxLength: 8 }), fc.jsonValue()), (patch) => {
       refusesOrReturns(() => applyJsonPatch(frozen, patch));
     });
-    fuzz(fc.oneof(mutatedObject(POD), fc.jsonValue()), (patch) => {
+    await fuzz(fc.oneof(mutatedObject(POD), fc.jsonValue()), (patch) => {
       refusesOrReturns(() => applyMergePatch(frozen, patch));
       refusesOrReturns(() => applyStrategicMergePatch(pods, frozen, patch));
       refusesOrReturns(() => applyStrategicMergePatch(deployments, frozen, patch));
@@ -122,7 +122,7 @@ describe('decoders under garbage', () => {
     assert.throws(() => applyJsonPatch(POD, patch), { code: 422 });
   });
 
-  it('parse selectors, quantities, paths and headers, or refuse them', () => {
+  it('parse selectors, quantities, paths and headers, or refuse them', async () => {
     const text = fc.oneof(
       fc.string({ maxLength: 80 }),
       fc.string({ unit: fc.constantFrom(...'a1!=,()<> in-./:;*\t"\\é'.split('')), maxLength: 80 }),
@@ -133,7 +133,7 @@ describe('decoders under garbage', () => {
         'application/json;q=0.5,*/*',
       ]).map(String),
     );
-    fuzz(
+    await fuzz(
       text,
       (input) => {
         refusesOrReturns(() => parseLabelSelector(input));

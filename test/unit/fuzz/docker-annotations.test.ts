@@ -1,7 +1,7 @@
 /** The pod annotations that `skein up` writes, and the reports about images: any user and any image can fill them. */
 import assert from 'node:assert/strict';
 import { posix } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   DNS_ALIASES,
   dnsAliasesOf,
@@ -62,8 +62,8 @@ const configs = fc.oneof(
 describe("fuzzing of the annotations for Docker's behaviour", function () {
   this.timeout(60_000);
 
-  it('a stop signal is one that Linux has, or is refused', () => {
-    fuzz(
+  it('a stop signal is one that Linux has, or is refused', async () => {
+    await fuzz(
       texts('SIGQUIT', 'usr1', '15', 'SIGRTMIN+3', 'RTMAX-1'),
       (value) => {
         const signal = settingsOf(STOP_SIGNAL, value)?.stopSignal;
@@ -74,8 +74,8 @@ describe("fuzzing of the annotations for Docker's behaviour", function () {
     );
   });
 
-  it('limits have known names and exact numbers, and raise no priority, or are refused', () => {
-    fuzz(texts('nofile=1024:4096,memlock=-1:-1', 'rtprio=99:99', 'core=0:999999999999999'), (value) => {
+  it('limits have known names and exact numbers, and raise no priority, or are refused', async () => {
+    await fuzz(texts('nofile=1024:4096,memlock=-1:-1', 'rtprio=99:99', 'core=0:999999999999999'), (value) => {
       for (const { name, soft, hard } of settingsOf(ULIMITS, value)?.ulimits ?? []) {
         assert.ok(ULIMIT_NAMES.includes(name) && name !== 'rtprio' && name !== 'nice');
         assert.ok([soft, hard].every((limit) => Number.isSafeInteger(limit) && limit >= -1));
@@ -83,8 +83,8 @@ describe("fuzzing of the annotations for Docker's behaviour", function () {
     });
   });
 
-  it('a limit on restarts is a whole number, or there is none', () => {
-    fuzz(texts('0', '3', '2147483647', '-1', '1e3'), (value) => {
+  it('a limit on restarts is a whole number, or there is none', async () => {
+    await fuzz(texts('0', '3', '2147483647', '-1', '1e3'), (value) => {
       const limit = maxRestartsOf(podWith(MAX_RESTARTS, value).metadata, 'web');
       assert.ok(
         limit === undefined || (Number.isSafeInteger(limit) && String(limit) === value.replace(/^0+(?=.)/, '')),
@@ -92,17 +92,17 @@ describe("fuzzing of the annotations for Docker's behaviour", function () {
     });
   });
 
-  it('aliases add only names to the hosts file, and no line or address', () => {
+  it('aliases add only names to the hosts file, and no line or address', async () => {
     const fileOf = (value: string) => hostsFile(podWith(DNS_ALIASES, value), ['10.244.0.5'], 'p', '', '');
-    fuzz(texts('db,my_db.local', 'a\n10.0.0.1 b', 'a,'.repeat(100)), (value) => {
+    await fuzz(texts('db,my_db.local', 'a\n10.0.0.1 b', 'a,'.repeat(100)), (value) => {
       assert.ok(dnsAliasesOf(podWith(DNS_ALIASES, value).metadata).length <= MAX_DNS_ALIASES);
       const added = fileOf(value).slice(fileOf('').length - 1);
       assert.match(added, /^[\t a-z0-9_.-]*\n$/);
     });
   });
 
-  it("an image's settings are absolute paths and whole numbers, and survive the report", () => {
-    fuzz(configs, (config) => {
+  it("an image's settings are absolute paths and whole numbers, and survive the report", async () => {
+    await fuzz(configs, (config) => {
       const settings = imageSettingsOf(config);
       assert.ok(settings.Volumes.every((path) => path !== '/' && path === posix.resolve('/', path)));
       const { Test: _, ...numbers } = settings.Healthcheck ?? {};
@@ -115,15 +115,15 @@ describe("fuzzing of the annotations for Docker's behaviour", function () {
     });
   });
 
-  it('a damaged report is none, or one that reads the same again', () => {
-    fuzz(texts(imageReportText({ id: 'sha256:1', settings: imageSettingsOf(CONFIG) })), (text) => {
+  it('a damaged report is none, or one that reads the same again', async () => {
+    await fuzz(texts(imageReportText({ id: 'sha256:1', settings: imageSettingsOf(CONFIG) })), (text) => {
       const report = parseImageReport(text);
       if (report) assert.deepEqual(parseImageReport(JSON.stringify(report)), report);
     });
   });
 
-  it("any image's settings are translated, or refused with the service's name", () => {
-    fuzz(configs, (config) => {
+  it("any image's settings are translated, or refused with the service's name", async () => {
+    await fuzz(configs, (config) => {
       try {
         const knownImages = imagesWith({ web: config as object });
         const { container } = translated('services: {web: {image: web, expose: [80]}}', {}, { knownImages });

@@ -3,7 +3,7 @@
  * repeated; `SKEIN_PROPERTY_SEED` and `SKEIN_FUZZ_SCALE` widen the search, and what it finds goes into the `examples` of the test.
  */
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ApiError } from '../../../src/api/errors.js';
 
 export const FUZZ_SEED = Number(process.env['SKEIN_PROPERTY_SEED'] ?? process.env['FUZZ_SEED'] ?? 20_261_121);
@@ -14,8 +14,12 @@ const RUNS = Number(process.env['FUZZ_RUNS'] ?? Math.ceil(400 * FUZZ_SCALE));
 const PATIENCE_MS = 5_000;
 
 /** Runs a property over generated inputs and over all that once failed. */
-export function fuzz<T>(arbitrary: fc.Arbitrary<T>, property: (input: T) => void, examples: readonly T[] = []): void {
-  fc.assert(
+export async function fuzz<T>(
+  arbitrary: fc.Arbitrary<T>,
+  property: (input: T) => void,
+  examples: readonly T[] = [],
+): Promise<void> {
+  await fc.assert(
     fc.property(arbitrary, (input) => {
       const before = process.cpuUsage();
       property(input);
@@ -32,7 +36,7 @@ export async function fuzzAsync<T>(
   property: (input: T) => Promise<void>,
   runs = RUNS,
 ): Promise<void> {
-  await fc.assert(fc.asyncProperty(arbitrary, property), { seed: FUZZ_SEED, numRuns: runs });
+  await fc.assert(fc.property(arbitrary, property), { seed: FUZZ_SEED, numRuns: runs });
 }
 
 /** Input that is refused must be refused as a client's mistake. */

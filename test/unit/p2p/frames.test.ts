@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Stream } from '@libp2p/interface';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { frame, FrameReader, FrameWriter } from '../../../src/p2p/libp2p/frames.js';
 import { RecentMessages } from '../../../src/p2p/libp2p/recent-messages.js';
 import { formatHostPort, hostPortOf, parseHostPort, tcpMultiaddr } from '../../../src/p2p/libp2p/address.js';
@@ -67,7 +67,7 @@ describe('messages that are sent again', () => {
       assert.deepEqual(got, sent.flat());
       assert.equal(freed, Buffer.concat(sent.flat()).length);
     };
-    await fc.assert(fc.asyncProperty(groups, holds));
+    await fc.assert(fc.property(groups, holds));
   });
 
   it('are refused if they were never sent', () => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { checkBackup, saveBackup } from '../../../src/admin/offline/backup-saving.js';
 import { restore } from '../../../src/admin/offline/restore.js';
 import { readFoundingFacts } from '../../../src/cluster/joining/founding-file.js';
@@ -92,7 +92,7 @@ describe('a backup', () => {
   it('is refused when any byte of it is another, or something follows', async () => {
     const bytes = await bytesOf(RECORDS.slice(0, 3));
     await fc.assert(
-      fc.asyncProperty(fc.nat(bytes.length - 1), fc.integer({ min: 1, max: 255 }), async (at, mask) => {
+      fc.property(fc.nat(bytes.length - 1), fc.integer({ min: 1, max: 255 }), async (at, mask) => {
         const other = Buffer.from(bytes);
         other[at] = (other[at] ?? 0) ^ mask;
         await assert.rejects(read(other), BackupUnreadable);

@@ -1,6 +1,6 @@
 /** The sequencer's account of the conflicts that are kept agrees with the state, whoever puts records there. */
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { KubeObject } from '../../../src/api/object.js';
 import { keyString, readerOf, type WriteTransaction } from '../../../src/store/object-store.js';
 import { ConflictLog, conflictsIn, type MergeReport } from '../../../src/store/replication/conflict-log.js';
@@ -51,8 +51,8 @@ describe('the list of what merges overrode', () => {
     ageMs: fc.nat(40),
   });
 
-  it('keeps the newest that there is room for, as if all of it were read each time', () => {
-    fc.assert(
+  it('keeps the newest that there is room for, as if all of it were read each time', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
         const [one, other] = [new State(), new State()];
         const log = new ConflictLog(LIMITS);

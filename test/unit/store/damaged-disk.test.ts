@@ -5,7 +5,7 @@ import { cp, mkdtemp, readdir, readFile, rename, rm, stat, truncate, writeFile }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DiskCorrupt, type Disk } from '../../../src/store/disk.js';
 import { crc32c } from '../../../src/base/crc32c.js';
 import { checkFiles, logRecords } from '../../../src/store/level/files.js';
@@ -149,7 +149,7 @@ describe('a damaged data directory', () => {
     });
     const seen = { served: 0, 'set aside': 0 };
     await fc.assert(
-      fc.asyncProperty(damage, async ({ file, at, how }) => {
+      fc.property(damage, async ({ file, at, how }) => {
         const path = await copied();
         const target = file === 'store.mark' ? markOf(path) : join(path, file);
         const bytes = await readFile(target);

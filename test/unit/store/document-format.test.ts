@@ -1,7 +1,7 @@
 /** Documents written and read without the engine are those that the engine writes and reads. */
 import assert from 'node:assert/strict';
 import * as Automerge from '@automerge/automerge';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { appendWrites, squashDocument, treeOf, type DocumentLimits } from '../../../src/store/crdt/document.js';
 import { readDocumentFile } from '../../../src/store/crdt/document-reader.js';
 import type { Shaped } from '../../../src/store/crdt/shape.js';
@@ -49,8 +49,8 @@ const plain = (fields: Fields): unknown =>
   );
 
 describe('documents without the engine', () => {
-  it('are written as the engine writes them', () => {
-    fc.assert(
+  it('are written as the engine writes them', async () => {
+    await fc.assert(
       fc.property(states, (wanted) => {
         const bytes = squashDocument(written(wanted));
         const again = byEngine(bytes);
@@ -62,8 +62,8 @@ describe('documents without the engine', () => {
     );
   });
 
-  it('are read with what was replaced and removed', () => {
-    fc.assert(
+  it('are read with what was replaced and removed', async () => {
+    await fc.assert(
       fc.property(states, (wanted) => {
         const bytes = written(wanted);
         const shown = Automerge.toJS(Automerge.load(bytes));

@@ -1,6 +1,6 @@
 /** Keeping the log and the objects' changes only on the disk changes no answer, and nothing that is written. */
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { DiskOperation } from '../../../src/store/disk.js';
 import { GENERIC_LAYOUT } from '../../../src/store/crdt/shape.js';
 import { seal, START, unseal, type Frame } from '../../../src/store/log-entry.js';
@@ -61,7 +61,7 @@ describe('a log on the disk', () => {
     fc.constant({ reset: true }),
   );
 
-  it('has the frames, the size and the disk writes of one in memory', () => {
+  it('has the frames, the size and the disk writes of one in memory', async () => {
     const contents = (log: FrameLog) => allFrames(log).map(({ bytes, frame }) => [Buffer.from(bytes), frame]);
     const property = fc.property(fc.array(step, { minLength: 40, maxLength: 80 }), (steps) => {
       const [plain, released] = [new FrameLog(), new FrameLog(readFrame)];
@@ -75,7 +75,7 @@ describe('a log on the disk', () => {
       assert.equal(released.bytes, plain.bytes);
       assert.deepEqual(contents(released), contents(plain));
     });
-    fc.assert(property, { numRuns: 40 });
+    await fc.assert(property, { numRuns: 40 });
   });
 
   it('keeps in memory what is not applied, and reads the rest a piece at a time', () => {
@@ -116,7 +116,7 @@ describe('changes of objects on the disk', () => {
     return afterPut(before, name, value, revision, at(revision), POLICY);
   }
 
-  it('are read, dropped and written as those in memory are', () => {
+  it('are read, dropped and written as those in memory are', async () => {
     const limits = { changes: 4, bytes: 10_000, totalBytes: 16_000 };
     const written = (history: ObjectHistory) => write(history.takeUnwritten());
     const property = fc.property(fc.array(step, { minLength: 30, maxLength: 60 }), (steps) => {
@@ -138,7 +138,7 @@ describe('changes of objects on the disk', () => {
       });
       for (const name of records.keys()) assert.deepEqual(released.changesOf(name), plain.changesOf(name));
     });
-    fc.assert(property, { numRuns: 40 });
+    await fc.assert(property, { numRuns: 40 });
   });
 
   it('no longer hold the deleted object, once it is written', () => {

@@ -1,6 +1,6 @@
 /** How a merge decides, rule by rule, on the real kinds; the same whichever side takes the other in. */
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createKindPolicies } from '../../../src/cluster/kind-policies.js';
 import { PARTITION_ANNOTATION } from '../../../src/cluster/partitions.js';
 import type { KubeObject } from '../../../src/api/object.js';
@@ -508,8 +508,8 @@ describe('merging whatever was written on three sides', function () {
     });
   }
 
-  it('gives one value and the same bytes in any order, however often', () => {
-    fc.assert(
+  it('gives one value and the same bytes in any order, however often', async () => {
+    await fc.assert(
       fc.property(fc.constantFrom(...Object.keys(kinds)), side, side, side, (key, one, two, three) => {
         const policy = policyOf(key);
         const before = written(undefined, key, 'a', [[1, kinds[key]?.base ?? {}]]);

@@ -1,6 +1,6 @@
 /** The merge rules, one by one, and that both sides of a split come to the same. */
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { KubeObject } from '../../../src/api/object.js';
 import { mergeRecords, type MergeResult } from '../../../src/store/crdt/merge.js';
 import { GENERIC_LAYOUT, type Layout } from '../../../src/store/crdt/shape.js';
@@ -413,10 +413,10 @@ describe('merging in any order', () => {
   }
 
   for (const policy of [DOCUMENT, REGISTER]) {
-    it(`gives equal values (${policy.merge})`, function () {
+    it(`gives equal values (${policy.merge})`, async function () {
       this.timeout(60_000);
       const steps = fc.array(step, { maxLength: 12 });
-      fc.assert(
+      await fc.assert(
         fc.property(fc.array(step, { maxLength: 4 }), steps, steps, (shared, left, right) => {
           const a = new Line('a', policy);
           run(a, shared, 0);

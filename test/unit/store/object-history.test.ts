@@ -1,7 +1,7 @@
 /** What a peer remembers of an object's changes, and the way back through them. */
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { KubeObject } from '../../../src/api/object.js';
 import { GENERIC_LAYOUT } from '../../../src/store/crdt/shape.js';
 import {
@@ -94,9 +94,9 @@ describe('the history of an object', () => {
     assert.equal(deleted?.kind, 'deleted');
   });
 
-  it('leads back to every state, by revision and by time', () => {
+  it('leads back to every state, by revision and by time', async () => {
     const value = fc.jsonValue({ maxDepth: 3 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.option(fc.record({ spec: value, status: value }), { nil: undefined }), { maxLength: 12 }),
         (steps) => {

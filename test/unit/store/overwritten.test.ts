@@ -1,6 +1,6 @@
 /** Writes of which nothing is left are not kept: the documents come to be the same. */
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { KubeObject } from '../../../src/api/object.js';
 import { treeWith } from '../../../src/store/crdt/document.js';
 import { mergeRecords } from '../../../src/store/crdt/merge.js';
@@ -77,9 +77,9 @@ const present = (whole: Body): Body => Object.fromEntries(Object.entries(whole).
 describe('writes that were overwritten', function () {
   this.timeout(120_000);
 
-  it('leave the fields, the stamps and what was seen as if they had been kept, whatever the document holds', () => {
+  it('leave the fields, the stamps and what was seen as if they had been kept, whatever the document holds', async () => {
     let left = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(body, body, fc.array(write, { minLength: 2, maxLength: 12 }), (one, two, writes) => {
         const [ours, theirs] = [put(undefined, 1, 'c', one), put(undefined, 2, 'd', two)];
         const base = mergeRecords(ours, theirs, policy, at(3, 'c')).record;

@@ -159,7 +159,9 @@ describe('the table', () => {
       state,
       watcher: {
         onEvents: (events: readonly StoreEvent[]) => void seen.push(...events),
-        onEnd: () => void state.ended++,
+        onEnd: () => {
+          state.ended++;
+        },
       },
     };
   };

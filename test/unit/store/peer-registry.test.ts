@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   compareLines,
   foundedRegistry,
@@ -139,9 +139,9 @@ describe('the register of peers', () => {
     assert.equal(compareLines(newer, newer), 0);
   });
 
-  it('never leaves room for two majorities, whoever joins', () => {
+  it('never leaves room for two majorities, whoever joins', async () => {
     const voters = fc.uniqueArray(fc.constantFrom('a', 'b', 'c', 'd', 'e', 'c2', 'd2', 'f', 'g'), { minLength: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(voters, { minLength: 1, maxLength: 20 }), voters, (views, part) => {
         let now = registry('abc');
         for (const view of views) {

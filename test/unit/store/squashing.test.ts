@@ -1,7 +1,7 @@
 /** Squashed documents merge as if they had all of their history. */
 import assert from 'node:assert/strict';
 import * as Automerge from '@automerge/automerge';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   appendWrites,
   DOCUMENT_LIMITS,
@@ -183,8 +183,8 @@ describe('squashed documents', function () {
   this.timeout(300_000);
   const runs = { numRuns: Number(process.env['RUNS'] ?? 60) };
 
-  it('merge as if they had all of their history, whichever sides are squashed and when', () => {
-    fc.assert(
+  it('merge as if they had all of their history, whichever sides are squashed and when', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 14 }), (steps) => {
         const [a, b, c] = play(steps) as [Line, Line, Line];
         a.merge(b).merge(c).check();
@@ -193,8 +193,8 @@ describe('squashed documents', function () {
     );
   });
 
-  it('merge in any order to the same bytes', () => {
-    fc.assert(
+  it('merge in any order to the same bytes', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 14 }), (steps) => {
         const [a, b, c] = play(steps) as [Line, Line, Line];
         const results = [
@@ -218,8 +218,8 @@ describe('squashed documents', function () {
     );
   });
 
-  it('merge alike whether the last writes were appended or wait', () => {
-    fc.assert(
+  it('merge alike whether the last writes were appended or wait', async () => {
+    await fc.assert(
       fc.property(
         fc.array(step, { maxLength: 8 }),
         fc.tuple(line, line),
@@ -252,8 +252,8 @@ describe('squashed documents', function () {
     );
   });
 
-  it('hold and have seen what they did before', () => {
-    fc.assert(
+  it('hold and have seen what they did before', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 10 }), (steps) => {
         for (const { document, whole } of play(steps)) {
           assert.deepEqual(treeless(squashDocument(whole)), treeless(whole));

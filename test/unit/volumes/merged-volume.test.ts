@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { MERGE_RECORD, type ConflictChoice } from '../../../src/api/skein/merged-files.js';
 import type { Pod } from '../../../src/api/types/core-v1.js';
 import { ClaimTree } from '../../../src/volumes/mounts/claim-tree.js';
@@ -135,7 +135,7 @@ describe("a project's files in a claim", () => {
     const history = fc.array(fc.tuple(version, fc.nat(6)), { maxLength: 3 });
     await fc
       .assert(
-        fc.asyncProperty(history, version, async (earlier, last) => {
+        fc.property(history, version, async (earlier, last) => {
           root = fs.mkdtempSync(join(top, 'claim-'));
           write('c/own', 'service');
           for (const [files, writes] of earlier) {

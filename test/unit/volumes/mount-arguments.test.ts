@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { nfsSource, parseMountOptions, tmpfsSize } from '../../../src/volumes/mount-arguments.js';
 import { relativeSegments } from '../../../src/volumes/safe-paths.js';
 import { VolumeError } from '../../../src/volumes/volume-error.js';
@@ -25,9 +25,9 @@ describe('arguments of mount', () => {
     }
   });
 
-  it('keep every option apart in the list, whatever the entries are', () => {
+  it('keep every option apart in the list, whatever the entries are', async () => {
     const entries = fc.array(textOf('a', 'bind', '=', ',', '"', ' ', '\n', '-', '\0'), { maxLength: 3 });
-    fc.assert(
+    await fc.assert(
       fc.property(entries, (given) => {
         let options: string[];
         try {
@@ -57,8 +57,8 @@ describe('arguments of mount', () => {
 });
 
 describe('a relative path from an API object', () => {
-  it('stays below its start, or is refused', () => {
-    fc.assert(
+  it('stays below its start, or is refused', async () => {
+    await fc.assert(
       fc.property(textOf('a', '.', '..', '/', '\0'), (path) => {
         const segments = relativeSegments(path);
         return !segments || `${join('/volume', ...segments)}/`.startsWith('/volume/');

@@ -59,7 +59,9 @@ describe('reclaiming a volume', () => {
         pool,
         claims: h.informers.of(PERSISTENTVOLUMECLAIMS),
         volumes: h.informers.of(PERSISTENTVOLUMES),
-        forget: async (handle, disposal) => void (await trash.put(handle, disposal)),
+        forget: async (handle, disposal) => {
+          await trash.put(handle, disposal);
+        },
         needCopies: () => Promise.resolve(),
         fill: () => Promise.resolve(),
       },

@@ -29,7 +29,9 @@ async function* passed(content: Bytes, send: Send): Bytes {
 function readSource({ directory, hidden }: Part, onChunk: (chunk: Uint8Array, total: number) => unknown) {
   const archive = archiveOf(directory, { hidden, keepsAccessTimes: process.getuid?.() === 0 });
   let total = 0;
-  const take = async (chunk: Uint8Array) => void (await onChunk(chunk, (total += chunk.length)));
+  const take = async (chunk: Uint8Array) => {
+    await onChunk(chunk, (total += chunk.length));
+  };
   return digestOf(passed(archive, take), hidden);
 }
 

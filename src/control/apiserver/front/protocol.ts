@@ -6,7 +6,7 @@
  */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import type { MessagePort } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import type { Clock } from '../../../base/clock.js';
 import type { TlsMaterial } from '../../../base/tls.js';
 import type { Connection } from '../http/messages.js';
@@ -125,7 +125,7 @@ export class Mailbox<Message extends readonly unknown[]> {
 
   constructor(
     private readonly clock: Clock,
-    private readonly port: Pick<MessagePort, 'postMessage'>,
+    private readonly port: Pick<Worker, 'postMessage'>,
   ) {}
 
   post(message: Message): void {

@@ -4,7 +4,6 @@
  */
 import { Readable, type Duplex } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
-import { deferred } from '../../../base/deferred.js';
 import { slowestPace, watchProgress } from '../../../base/progress.js';
 import type { Target } from './access.js';
 import { dropBody, closeAfterResponse } from './exchange.js';
@@ -103,7 +102,7 @@ export async function runRoute(
   const { path, body, deadlineMs } = route;
   const { request, response, url } = call;
   const rest = path.endsWith('*') ? url.pathname.slice(path.length - 1) : '';
-  const late = deferred();
+  const late = Promise.withResolvers<void>();
   let watch: ReturnType<typeof watchProgress> | undefined;
   const advance = (bytes: number) => watch?.advance(bytes);
   const upload = isStreamed(body) ? streamBody(request, body.maxBytes, advance) : Readable.from([]);

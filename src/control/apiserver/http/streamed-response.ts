@@ -59,6 +59,7 @@ export async function sendLong(
   }
   // One piece is read ahead, so the reader sets the pace. The request counts as finished, so a slow reader does not
   // block others.
-  const stages = [Readable.from(all(), { highWaterMark: 1 }), ...(gzip ? [createGzip(FAST)] : []), bodyOf(response)];
-  pipeline(stages).catch(() => response.destroy());
+  const source = Readable.from(all(), { highWaterMark: 1 });
+  const sent = gzip ? pipeline(source, createGzip(FAST), bodyOf(response)) : pipeline(source, bodyOf(response));
+  sent.catch(() => response.destroy());
 }

@@ -6,7 +6,6 @@ import { GATEWAYCLASSES, GATEWAYS, GRPCROUTES, TLSROUTES } from '../../../api/ga
 import { CONFIGMAPS, INGRESSCLASSES, INGRESSES, NAMESPACES, type ResourceRef } from '../../../api/resource.js';
 import { PREVIEW_LABEL } from '../../../api/skein/git-sources.js';
 import type { Namespace } from '../../../api/types/core-v1.js';
-import { groupBy } from '../../../base/group-by.js';
 import { sameJson } from '../../../base/same-json.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
@@ -33,7 +32,7 @@ export function planRecord(
   const owners = hostOwnersOf(recorded && new Map(standing), claims);
   const entries: [string, string][] = [];
   let total = 0;
-  for (const [namespace, own] of groupBy([...owners], ([, owner]) => owner.namespace)) {
+  for (const [namespace, own] of Map.groupBy([...owners], ([, owner]) => owner.namespace)) {
     let size = 0;
     for (const [site, owner] of own.sort(([a], [b]) => Number(isUsed(namespace, b)) - Number(isUsed(namespace, a)))) {
       const text = JSON.stringify(owner);

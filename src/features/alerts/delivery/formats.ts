@@ -2,7 +2,6 @@
 import { createHash } from 'node:crypto';
 import { topicOf, type Receiver } from '../../../api/alerts/receiver.js';
 import { rfc3339 } from '../../../base/clock.js';
-import { groupBy } from '../../../base/group-by.js';
 import type { Item, Message } from './message.js';
 
 /** The most bytes of text in one message. Discord allows 2,000 characters, ntfy 4,096 bytes, Slack 4,000 in a post. */
@@ -62,7 +61,7 @@ export function textOf(message: Message, maxBytes: number, escape = (line: strin
  */
 export function partsOf(message: Message, { type }: Receiver): Message[] {
   if (type !== 'webhook') return [message];
-  return Array.from(groupBy(message.items, ({ isNotice }) => isNotice === true).values(), (items) => ({
+  return Array.from(Map.groupBy(message.items, ({ isNotice }) => isNotice === true).values(), (items) => ({
     ...message,
     items,
   }));

@@ -5,7 +5,6 @@
 import type { Receiver } from '../../../api/alerts/receiver.js';
 import { backoffMs } from '../../../base/backoff.js';
 import { withTimeout, type Clock } from '../../../base/clock.js';
-import { groupBy } from '../../../base/group-by.js';
 import type { Logger } from '../../../base/log.js';
 import type { Batch } from '../ledger/due.js';
 import { isClusterGroup, MINUTE_MS } from '../../../api/problems/problem.js';
@@ -98,7 +97,7 @@ export class Notifier {
   dispatch(): void {
     const nowMs = this.deps.clock.monotonicMs();
     const isHeartbeat = this.receiver.type === 'heartbeat';
-    const due = groupBy(isHeartbeat ? [HEARTBEAT] : this.outbox.due(), ({ group }) =>
+    const due = Map.groupBy(isHeartbeat ? [HEARTBEAT] : this.outbox.due(), ({ group }) =>
       isClusterGroup(group) ? group : NAMESPACES,
     );
     for (const [name, { isBusy, failure }] of this.lanes)

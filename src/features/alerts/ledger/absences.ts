@@ -4,7 +4,6 @@ import { inMaintenance, isMarkedByWorker, MAX_MAINTENANCE_MS } from '../../../ap
 import { workloadOf } from '../../../api/problems/owner.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import { isWorkerNode } from '../../../api/workers/nodes.js';
-import { groupBy } from '../../../base/group-by.js';
 import { MAJORITY_LOST, NODE_DOWN } from '../../../api/problems/machines.js';
 import type { Placements } from '../../../api/problems/placements.js';
 import { AFTER_MS, MINUTE_MS, nameOf, type Problem } from '../../../api/problems/problem.js';
@@ -57,8 +56,11 @@ function contentsOf(placements: readonly Placements[]): (node: string) => Pick<A
   const running = placements
     .flatMap(({ pods }) => pods)
     .filter(({ status }) => status?.phase !== 'Succeeded' && status?.phase !== 'Failed');
-  const podsOn = groupBy(new Map(running.map((pod) => [pod.metadata.uid, pod])).values(), ({ spec }) => spec?.nodeName);
-  const claimsOn = groupBy(
+  const podsOn = Map.groupBy(
+    new Map(running.map((pod) => [pod.metadata.uid, pod])).values(),
+    ({ spec }) => spec?.nodeName,
+  );
+  const claimsOn = Map.groupBy(
     placements.flatMap(({ claims }) => [...claims].flatMap(([claim, nodes]) => nodes.map((node) => ({ claim, node })))),
     ({ node }) => node,
   );
@@ -92,7 +94,7 @@ export class Causes {
     private readonly nowMs: number,
   ) {
     this.byNode = new Map(absences.map((absence) => [absence.node, absence]));
-    this.byNamespace = groupBy(
+    this.byNamespace = Map.groupBy(
       absences.flatMap((absence) => absence.namespaces.map((namespace) => ({ namespace, absence }))),
       ({ namespace }) => namespace,
     );

@@ -1,6 +1,5 @@
 /** Bounds the problems that are followed, so that no namespace crowds out another or the cluster. Pure. */
 import { createHash } from 'node:crypto';
-import { groupBy } from '../../../base/group-by.js';
 import { CLUSTER, isClusterGroup, problem, type Problem } from '../../../api/problems/problem.js';
 
 export const MAX_IN_CLUSTER_GROUP = 100;
@@ -42,7 +41,7 @@ export function admit(
     ofNamespaces++;
     if (size === 0) namespaceGroups++;
   }
-  const summaries = [...groupBy(left, ({ group }) => group)].map(([group, rest]) =>
+  const summaries = [...Map.groupBy(left, ({ group }) => group)].map(([group, rest]) =>
     overflow(
       group,
       rest.map((one) => one.problem),

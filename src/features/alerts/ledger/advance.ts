@@ -1,5 +1,4 @@
 /** Advances the ledger by one check: which problems begin to fire, which end, and which are effects of others. Pure. */
-import { groupBy } from '../../../base/group-by.js';
 import { nodeDownKey } from '../../../api/problems/machines.js';
 import { isClusterGroup, MINUTE_MS, type Problem } from '../../../api/problems/problem.js';
 import { oneLine } from '../../../api/problems/text.js';
@@ -153,7 +152,7 @@ function foldNotices(open: Map<string, Alert>, details: ReadonlyMap<string, Prob
 }
 
 function addEffects(open: Map<string, Alert>, absences: readonly Absence[], effects: readonly Effect[]): void {
-  const byCause = groupBy(effects, ([cause]) => cause);
+  const byCause = Map.groupBy(effects, ([cause]) => cause);
   for (const absence of absences) {
     const machine = open.get(nodeDownKey(absence.node));
     if (!machine) continue;
@@ -174,7 +173,7 @@ function addEffects(open: Map<string, Alert>, absences: readonly Absence[], effe
 
 /** Returns the first of each namespace, then the second of each, and so on. */
 const inTurns = (problems: readonly Problem[]): Problem[] =>
-  [...groupBy(problems, ({ about }) => about.namespace).values()]
+  [...Map.groupBy(problems, ({ about }) => about.namespace).values()]
     .flatMap((own) => own.map((problem, turn) => ({ problem, turn })))
     .sort((a, b) => a.turn - b.turn)
     .map(({ problem }) => problem);
@@ -190,7 +189,7 @@ function forReceivers(alert: Alert, receivers: readonly string[], isPresent: boo
 }
 
 function endsOf(open: readonly Alert[], ended: readonly Alert[], nowMs: number): Set<Alert> {
-  const earlier = groupBy(ended, ({ key }) => key);
+  const earlier = Map.groupBy(ended, ({ key }) => key);
   const gone = open.filter((alert) => hasFired(alert) && alert.goneMs !== undefined);
   const due = together(gone, ({ key, goneMs = nowMs }) => {
     const flaps = Math.min(earlier.get(key)?.length ?? 0, END_MS.length - 1);
@@ -214,7 +213,7 @@ function kept(ended: readonly Alert[], nowMs: number): Alert[] {
 /** Bounds alerts whose problems are gone, of which those with ever new names would otherwise pile up. */
 function newest(alerts: readonly Alert[]): Alert[] {
   const byAge = alerts.toSorted((a, b) => (a.goneMs ?? 0) - (b.goneMs ?? 0));
-  const groups = [...groupBy(byAge, ({ group }) => group)];
+  const groups = [...Map.groupBy(byAge, ({ group }) => group)];
   const ofCluster = groups.flatMap(([group, all]) => (isClusterGroup(group) ? all.slice(-MAX_ENDED.cluster) : []));
   const ofNamespaces = groups.flatMap(([group, all]) => (isClusterGroup(group) ? [] : all.slice(-MAX_ENDED.group)));
   const left = new Set(ofNamespaces);

@@ -1,5 +1,4 @@
 /** Decides which messages a receiver is owed now. Pure. */
-import { groupBy } from '../../../base/group-by.js';
 import { isClusterGroup, MINUTE_MS, type Severity } from '../../../api/problems/problem.js';
 import { elapsedMs, hasFired, type Alert, type Ledger } from './ledger.js';
 
@@ -27,7 +26,7 @@ export function dueBatches({ open, ended }: Ledger, receiver: string, nowMs: num
   const isNews = (alert: Alert) => stateOf(alert) === 'nothing' && !isOver(alert);
   const isEnded = new Set(ended);
   const known = [...open.filter(hasFired), ...ended].filter((alert) => stateOf(alert) !== undefined);
-  return [...groupBy(known, ({ group }) => group)]
+  return [...Map.groupBy(known, ({ group }) => group)]
     .flatMap(([group, alerts]) => {
       const lastMs = alerts.reduce((last, { told }) => Math.max(last, told[receiver]?.atMs ?? 0), 0);
       if (elapsedMs(lastMs, nowMs) < pauseOf(group)) return [];

@@ -48,7 +48,6 @@ import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { ConfigMap, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import type { Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
-import { groupBy } from '../../../base/group-by.js';
 import { watchProgress } from '../../../base/progress.js';
 import type { Client } from '../../../client/client.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
@@ -140,7 +139,7 @@ export class BackupRun {
       if (data === 'lost') this.warn(claim, 'it has lost its PersistentVolume, so it has no data to save');
       if (data === 'saved') due.push(claim);
     }
-    for (const [namespace, claims] of groupBy(due, ({ metadata }) => metadata.namespace)) {
+    for (const [namespace, claims] of Map.groupBy(due, ({ metadata }) => metadata.namespace)) {
       const pods = await this.deps.client.list(PODS, { namespace });
       for (const group of claimGroups(claims, pods.items)) await this.saveGroup(group);
     }
@@ -148,7 +147,7 @@ export class BackupRun {
 
   private async savePaths(objects: readonly StoredObject[]): Promise<void> {
     const included: HostPath[] = [];
-    const byNamespace = groupBy(objectsOf<Stored<Pod>>(objects, PODS), ({ metadata }) => metadata.namespace);
+    const byNamespace = Map.groupBy(objectsOf<Stored<Pod>>(objects, PODS), ({ metadata }) => metadata.namespace);
     for (const [namespace, pods] of byNamespace) {
       for (const path of hostPathsOf(pods, acceptedIn(this.accepted, namespace))) {
         included.push(path);

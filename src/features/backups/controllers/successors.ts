@@ -11,7 +11,6 @@ import {
 } from '../../../api/backups/resources.js';
 import { NODES } from '../../../api/resource.js';
 import { fitOf, shortageText, type StagingRoom } from '../../../api/storage/staging.js';
-import { groupBy } from '../../../base/group-by.js';
 import { errorText } from '../../../base/log.js';
 import type { Client } from '../../../client/client.js';
 import type { OpenTarget, Staging } from './actions.js';
@@ -123,6 +122,6 @@ export class Successors {
 
 /** The staged volumes that share their free space, with their node. */
 const byDisk = (successors: readonly Successor[]) =>
-  [...groupBy(successors.filter(isStagedVolume), ({ node, isDirectory }) => `${node} ${isDirectory}`).values()].map(
+  [...Map.groupBy(successors.filter(isStagedVolume), ({ node, isDirectory }) => `${node} ${isDirectory}`).values()].map(
     (group) => [group[0]?.node ?? '', group] as const,
   );

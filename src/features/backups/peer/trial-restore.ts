@@ -48,7 +48,10 @@ export async function tryRestore(deps: TrialDeps, backup: StoredBackup): Promise
   for (const one of paths)
     shapes.set(`${one.namespace}/${one.claim}`, { bytes: claimBytesFor(one), isDirectory: true });
   const { unpacked, read, problems } = await tryVolumes(deps, [...volumes, ...paths], shapes);
-  if (images) await repository.readPart(images, async (content) => void (await unpackBlobs(content, checkBlob)));
+  if (images)
+    await repository.readPart(images, async (content) => {
+      await unpackBlobs(content, checkBlob);
+    });
   const restored = `restored ${records} objects${images ? ', the images' : ''} and ${unpacked} volume${unpacked === 1 ? '' : 's'}`;
   return { message: restored + (read > 0 ? `; ${read} more were only read, for lack of disk space` : ''), problems };
 }
@@ -56,7 +59,9 @@ export async function tryRestore(deps: TrialDeps, backup: StoredBackup): Promise
 function tryStore(deps: TrialDeps, backup: StoredBackup, manifest: Manifest) {
   return inScratch(deps, async (directory) => {
     const file = join(directory, STORE_FILE);
-    await deps.repository.readFile(backup, STORE_FILE, async (content) => void (await saveBackup(file, content)));
+    await deps.repository.readFile(backup, STORE_FILE, async (content) => {
+      await saveBackup(file, content);
+    });
     const isWanted = (one: StoredObject) => isContext(one) || isOf(one, PERSISTENTVOLUMECLAIMS);
     const stored = await readObjects(createReadStream(file), isWanted);
     let uids = 0;

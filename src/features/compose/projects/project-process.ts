@@ -2,7 +2,6 @@
 import type { ProjectMessage } from '../../../api/skein/project-commands.js';
 import { versionMark } from '../../../api/storage/points.js';
 import { systemClock } from '../../../base/clock.js';
-import { groupBy } from '../../../base/group-by.js';
 import { errorText } from '../../../base/log.js';
 import { systemRandom } from '../../../base/random.js';
 import { HttpClient } from '../../../client/http-client.js';
@@ -50,7 +49,7 @@ async function historyOf(client: ProjectClient): Promise<ProjectMessage> {
         images: containersOf(workload).map(({ image }) => String(image)),
       })),
     })),
-    points: [...groupBy(points, ({ atMs }) => String(atMs)).values()].flatMap(([first, ...rest]) =>
+    points: [...Map.groupBy(points, ({ atMs }) => String(atMs)).values()].flatMap(([first, ...rest]) =>
       first ? { atMs: first.atMs, cause: first.cause, volumes: [first, ...rest].map(({ claim }) => claim) } : [],
     ),
     notes: claims.flatMap(({ claim, refusal }) => (refusal ? `The volume ${claim} gets no points: ${refusal}.` : [])),

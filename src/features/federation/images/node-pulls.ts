@@ -10,8 +10,9 @@ export type PullOn = (node: string, pull: ImagePull, signal: AbortSignal) => Pro
 
 export const pullOn =
   (calls: NodeCalls): PullOn =>
-  async (node, parameters, signal) =>
-    void (await calls.call(node, 'linkedImages.pull', parameters, { signal }));
+  async (node, parameters, signal) => {
+    await calls.call(node, 'linkedImages.pull', parameters, { signal });
+  };
 
 export function pullHandlers(images: Pick<ImageManager, 'ensure'>): NodeHandlers {
   async function pull({ namespace, reference, pullSecrets }: ImagePull): Promise<void> {

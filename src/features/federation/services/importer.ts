@@ -180,7 +180,10 @@ export class Importer implements Service {
       targetPort: port.port,
     }));
     const spec = { type: 'ClusterIP' as const, ports, ...affinityFields(merged) };
-    if (!present) return void (await unlessStale(client.create(SERVICES, { metadata, spec })));
+    if (!present) {
+      await unlessStale(client.create(SERVICES, { metadata, spec }));
+      return;
+    }
     if (!isImported(present)) throw new Error(`another Service is named ${metadata.name}`);
     const { type, ports: presentPorts, selector, clusterIP = '' } = present.spec ?? {};
     const isCurrent =

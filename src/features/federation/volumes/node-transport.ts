@@ -22,8 +22,16 @@ export const copyNodes =
     list: (name) => calls.call(node, 'linkedVolumes.list', name, { signal }),
     take: (request) => calls.call(node, 'linkedVolumes.take', request, { signal }),
     send: async (request) => (await calls.call(node, 'linkedVolumes.send', request, { signal })).content,
-    receive: async (request, data) => void (await calls.call(node, 'linkedVolumes.receive', request, { data, signal })),
-    confirm: async (request) => void (await calls.call(node, 'linkedVolumes.confirm', request, { signal })),
-    restore: async (request) => void (await calls.call(node, 'linkedVolumes.restore', request, { signal })),
-    retain: async (request) => void (await calls.call(node, 'linkedVolumes.retain', request, { signal })),
+    receive: async (request, data) => {
+      await calls.call(node, 'linkedVolumes.receive', request, { data, signal });
+    },
+    confirm: async (request) => {
+      await calls.call(node, 'linkedVolumes.confirm', request, { signal });
+    },
+    restore: async (request) => {
+      await calls.call(node, 'linkedVolumes.restore', request, { signal });
+    },
+    retain: async (request) => {
+      await calls.call(node, 'linkedVolumes.retain', request, { signal });
+    },
   });

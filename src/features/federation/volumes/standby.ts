@@ -1,7 +1,6 @@
 /** Keeps the copies of one namespace's volumes while this cluster is its standby. */
 import { withTimeout } from '../../../base/clock.js';
 import { ownValue } from '../../../base/own-value.js';
-import { groupBy } from '../../../base/group-by.js';
 import { compareText } from '../../../base/text-order.js';
 import type { Stored } from '../../../api/object.js';
 import { storageClassOf } from '../../../api/quota/usage.js';
@@ -135,7 +134,7 @@ export class Standby {
   private pullsOf(scope: DataScope, due: readonly Due[]): Map<string, () => void> {
     const pulls = new Map<string, () => void>();
     const keyOf = ({ name, node, source }: Due) => (source.group === undefined ? name : `${node}/${source.group}`);
-    for (const group of groupBy(due, keyOf).values()) {
+    for (const group of Map.groupBy(due, keyOf).values()) {
       const [first, ...others] = group.toSorted((a, b) => compareText(a.name, b.name));
       if (!first) continue;
       const { name, node, puller } = first;

@@ -51,7 +51,9 @@ export async function runWorkerOn(
   signal.addEventListener('abort', () => ended.resolve('stopped'), { once: true });
   const events = new EventEmitter<{ ingress: [] }>();
   const wantsIngress = () => ingress && session.node !== undefined && servesIngresses(session.node);
-  session.mirror.listen(NODES.resource, () => void (wantsIngress() && events.emit('ingress')));
+  session.mirror.listen(NODES.resource, () => {
+    if (wantsIngress()) events.emit('ingress');
+  });
   const running: Service[] = [];
   const start = async (service: Service) => {
     await service.start().catch((error: unknown) => Promise.reject(machine.startError(error)));

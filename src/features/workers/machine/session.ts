@@ -8,7 +8,6 @@ import type { Node } from '../../../api/types/core-v1.js';
 import { CA_ANNOTATION, MESH_ANNOTATION } from '../../../api/workers/nodes.js';
 import type { Envelope, FeedInfo, FeedMessage } from '../../../api/workers/protocol.js';
 import type { Cancel } from '../../../base/clock.js';
-import { deferred } from '../../../base/deferred.js';
 import { keyIdOf } from '../../../security/serviceaccounts/key-id.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { safeSuffix, type Random } from '../../../base/random.js';
@@ -45,7 +44,7 @@ export class WorkerSession {
   /** The last that a peer sent. */
   info: FeedInfo | undefined;
   private readonly heartbeat: Heartbeat;
-  private readonly firstSync = deferred();
+  private readonly firstSync = Promise.withResolvers<void>();
   private readonly keyListeners = new Set<() => void>();
   private observed: string | undefined;
   private tunnel: unknown;

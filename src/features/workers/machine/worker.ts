@@ -9,7 +9,6 @@ import { Upgrades } from '../../../admin/upgrades.js';
 import { badRequest } from '../../../api/errors.js';
 import { PODS } from '../../../api/resource.js';
 import { workerIdOfKey } from '../../../api/workers/protocol.js';
-import { deferred } from '../../../base/deferred.js';
 import type { ComponentBase } from '../../../client/component.js';
 import { WorkerChannels } from '../peer/channels.js';
 import { readMachineInstance } from '../../../platform/host/machine-instance.js';
@@ -47,7 +46,7 @@ export async function startingIdentity(dataDir: string): Promise<WorkerIdentity>
 export async function createWorker(base: ComponentBase, { config, identity, address, listenHost }: WorkerParts) {
   const { dataDir } = config;
   const directory = join(dataDir, WORKER_DIRECTORY);
-  const ended = deferred<Ending>();
+  const ended = Promise.withResolvers<Ending>();
   const events = new EventEmitter<{ peers: [] }>();
   const onPeers = (listener: () => void) => {
     events.on('peers', listener);

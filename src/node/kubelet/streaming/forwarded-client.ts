@@ -8,7 +8,6 @@
  */
 import { Duplex, type Readable, type Writable } from 'node:stream';
 import type { Cancel, Clock } from '../../../base/clock.js';
-import { deferred } from '../../../base/deferred.js';
 import { LINGER_MS, relayStreams, resetConnection } from '../../../platform/net/relay.js';
 
 /** An upload is over after this long without a byte, in milliseconds. */
@@ -33,7 +32,7 @@ export class ForwardedClient extends Duplex {
   private pod: Duplex | undefined;
   /** Set while the pod's end is held back. */
   private held: { readonly release: () => void; readonly stopWaiting: Cancel } | undefined;
-  private readonly hasLeft = deferred();
+  private readonly hasLeft = Promise.withResolvers<void>();
 
   constructor(
     private readonly streams: ClientStreams,

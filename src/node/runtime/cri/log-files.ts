@@ -15,7 +15,10 @@ export async function rotateLog(folder: string, limits: LogLimits, reopen: () =>
   const path = join(folder, LOG_FILE);
   const size = await sizeOf(path);
   // If the file is missing, an agent exited between renaming and reopening it.
-  if (size === undefined) return void (await reopen());
+  if (size === undefined) {
+    await reopen();
+    return;
+  }
   if (size < limits.maxBytes) return;
   let free = 1;
   while (free < limits.maxFiles - 1 && (await sizeOf(`${path}.${free}`)) !== undefined) free++;

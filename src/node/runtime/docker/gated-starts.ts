@@ -11,7 +11,6 @@ import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { waitAtMost } from '../../../base/at-most.js';
 import type { Clock } from '../../../base/clock.js';
-import { deferred } from '../../../base/deferred.js';
 import { putProgram } from '../../../platform/host/put-program.js';
 import { RuntimeError } from '../runtime.js';
 import { nativeProgram } from '../../../platform/host/native.js';
@@ -127,7 +126,7 @@ async function orAfter(code: string, remove: () => Promise<void>, act: () => Pro
 export class GatedStart {
   private server: Server | undefined;
   private waiting: Socket | undefined;
-  private readonly arrived = deferred();
+  private readonly arrived = Promise.withResolvers<void>();
 
   constructor(private readonly clock: Clock) {}
 
@@ -149,7 +148,7 @@ export class GatedStart {
   async go(pid: number): Promise<number | undefined> {
     const socket = await this.first(pid);
     let problem: number | undefined;
-    socket.on('data', (data) => (problem = data[0]));
+    socket.on('data', (data: Buffer) => (problem = data[0]));
     const closed = new Promise<void>((resolve) => socket.once('close', () => resolve()));
     socket.write('+');
     await closed;

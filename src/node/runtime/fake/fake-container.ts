@@ -1,7 +1,6 @@
 /** One container of the fake runtime: its state, its log, its end. */
 import { waitAtMost } from '../../../base/at-most.js';
 import type { Cancel, Clock } from '../../../base/clock.js';
-import { deferred } from '../../../base/deferred.js';
 import type { Container, ContainerConfig, LogChunk, LogOptions, ProcessUser } from '../runtime.js';
 import type { FakeProgram } from './program.js';
 
@@ -24,9 +23,9 @@ function userOf({ user = '', groups }: ContainerConfig): ProcessUser {
 export class FakeContainer {
   private view: Container;
   private lines: LogLine[] = [];
-  private written = deferred();
+  private written = Promise.withResolvers<void>();
   private cancelExit: Cancel = () => undefined;
-  private readonly ended = deferred();
+  private readonly ended = Promise.withResolvers<void>();
 
   constructor(
     readonly config: ContainerConfig,
@@ -118,7 +117,7 @@ export class FakeContainer {
   }
 
   async *logs(options: LogOptions): AsyncGenerator<LogChunk> {
-    const aborted = deferred();
+    const aborted = Promise.withResolvers<void>();
     const onAbort = () => aborted.resolve();
     options.signal.addEventListener('abort', onAbort, { once: true });
     let pending = this.lines.filter((line) => line.atMs >= (options.sinceMs ?? 0));
@@ -142,7 +141,7 @@ export class FakeContainer {
 
   private wake(): void {
     const { written } = this;
-    this.written = deferred();
+    this.written = Promise.withResolvers<void>();
     written.resolve();
   }
 }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   difference,
   differenceBelow,
@@ -30,16 +30,16 @@ const model = (set: FieldSet) => new Set(pathsOf(set));
 const sorted = (values: Iterable<string>) => [...values].toSorted();
 
 describe('sets of fields', () => {
-  it('print and parse to the same', () => {
-    fc.assert(
+  it('print and parse to the same', async () => {
+    await fc.assert(
       fc.property(sets, (set) => {
         assert.equal(JSON.stringify(parseFieldsV1(JSON.parse(JSON.stringify(set)))), JSON.stringify(set));
       }),
     );
   });
 
-  it('behave as sets of paths', () => {
-    fc.assert(
+  it('behave as sets of paths', async () => {
+    await fc.assert(
       fc.property(sets, sets, (a, b) => {
         const [left, right] = [model(a), model(b)];
         assert.deepEqual(sorted(model(union(a, b))), sorted(new Set([...left, ...right])));
@@ -51,8 +51,8 @@ describe('sets of fields', () => {
     );
   });
 
-  it('are returned as they are when nothing changes', () => {
-    fc.assert(
+  it('are returned as they are when nothing changes', async () => {
+    await fc.assert(
       fc.property(sets, sets, (a, b) => {
         assert.equal(union(a, intersection(a, b)), a);
         assert.equal(difference(a, difference(b, a)), a);

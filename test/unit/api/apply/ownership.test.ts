@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { appliedFields, TypedValueError } from '../../../../src/api/apply/applied-fields.js';
 import { applyConflict } from '../../../../src/api/apply/conflict.js';
 import { EMPTY_SET } from '../../../../src/api/apply/field-set.js';
@@ -358,8 +358,8 @@ describe('applying', () => {
     spec: fc.record({ containers }),
   }) as fc.Arbitrary<Loose>;
 
-  it('is done when it is done: a second time changes nothing', () => {
-    fc.assert(
+  it('is done when it is done: a second time changes nothing', async () => {
+    await fc.assert(
       fc.property(config, config, config, (live, other, mine) => {
         const scene = new Scene(POD).update('user', live);
         scene.apply('other', other, true);
@@ -372,8 +372,8 @@ describe('applying', () => {
     );
   });
 
-  it('leaves no trace of what was applied alone and given up', () => {
-    fc.assert(
+  it('leaves no trace of what was applied alone and given up', async () => {
+    await fc.assert(
       fc.property(config, config, (live, mine) => {
         const scene = new Scene(POD).update('user', live);
         const before = new Map(Object.entries((live['metadata'] as { labels: Loose }).labels));
@@ -386,8 +386,8 @@ describe('applying', () => {
     );
   });
 
-  it('has what was applied in the object afterwards', () => {
-    fc.assert(
+  it('has what was applied in the object afterwards', async () => {
+    await fc.assert(
       fc.property(config, config, (live, mine) => {
         const scene = new Scene(POD).update('user', live);
         scene.apply('me', mine, true);

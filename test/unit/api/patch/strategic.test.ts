@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ApiError } from '../../../../src/api/errors.js';
 import { applyJsonPatch } from '../../../../src/api/patch/json.js';
 import { applyMergePatch } from '../../../../src/api/patch/merge.js';
@@ -134,14 +134,14 @@ describe('strategic merge patch', () => {
     assert.throws(bad([{ name: 'a', $patch: 'nonsense' }]), ApiError);
   });
 
-  it('an empty patch changes nothing, and applying a patch twice is applying it once', () => {
+  it('an empty patch changes nothing, and applying a patch twice is applying it once', async () => {
     const containers = fc.uniqueArray(
       fc.record({ name: fc.constantFrom('a', 'b', 'c', 'd'), image: fc.string() }, { noNullPrototype: true }),
       {
         selector: ({ name }) => name,
       },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(containers, containers, (now, change) => {
         const current = withContainers(...now);
         const before = structuredClone(current);

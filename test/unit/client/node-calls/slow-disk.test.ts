@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, request } from 'node:http';
 import { systemClock } from '../../../../src/base/clock.js';
-import { deferred } from '../../../../src/base/deferred.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { methodServer } from '../../../../src/client/node-calls/server.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
@@ -13,8 +12,8 @@ import { NodeClient } from '../../../../src/client/node-calls/client.js';
 describe('a call that waits for a disk', () => {
   it('breaks the silence while that disk completes writes, and only then', async () => {
     const clock = new ManualClock();
-    const begun = deferred();
-    const synced = deferred();
+    const begun = Promise.withResolvers<void>();
+    const synced = Promise.withResolvers<void>();
     let writtenBytes = 0;
     const list = () => (begun.resolve(), synced.promise.then(() => ['1.1']));
     const deps = { clock, log: silentLogger, callerOf: () => PEER, writeProgress: () => () => writtenBytes };

@@ -6,7 +6,6 @@ import { text } from 'node:stream/consumers';
 import { ApiError } from '../../../../src/api/errors.js';
 import type { MethodName } from '../../../../src/api/node-calls/methods.js';
 import { METHOD_NAMES } from '../../../../src/api/node-calls/routes.js';
-import { deferred } from '../../../../src/base/deferred.js';
 import { isRecord } from '../../../../src/base/is-record.js';
 import type { Call, NodeHandlers } from '../../../../src/client/node-calls/calls.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
@@ -142,8 +141,8 @@ describe('calls between nodes', () => {
   });
 
   it('fail at both ends when the data breaks off', async () => {
-    const begun = deferred<Call>();
-    await serve({ 'volumes.receive': (_, given) => (begun.resolve(given), deferred().promise) });
+    const begun = Promise.withResolvers<Call>();
+    await serve({ 'volumes.receive': (_, given) => (begun.resolve(given), Promise.withResolvers<void>().promise) });
     const data = new PassThrough();
     data.write('half');
     const sent = client().call('n1', 'volumes.receive', { volume: 'data', number: '1.1' }, { data });
@@ -153,7 +152,7 @@ describe('calls between nodes', () => {
   });
 
   it('carry a duplex call both ways at once, until the caller ends it', async () => {
-    const begun = deferred<Call>();
+    const begun = Promise.withResolvers<Call>();
     await serve({
       'nfs.connect': (_, given) => (
         begun.resolve(given),
@@ -172,9 +171,9 @@ describe('calls between nodes', () => {
   });
 
   it('give up at the deadlines for an answer and for its first byte', async () => {
-    const begun = deferred();
+    const begun = Promise.withResolvers<void>();
     await serve({
-      'images.status': () => (begun.resolve(), deferred<never>().promise),
+      'images.status': () => (begun.resolve(), Promise.withResolvers<never>().promise),
       'images.save': () => Promise.resolve({ content: new PassThrough() }),
     });
     const status = assert.rejects(call('images.status'), /node n1 does not answer/);
@@ -188,8 +187,8 @@ describe('calls between nodes', () => {
   });
 
   it('send heartbeats while a backup runs, and interrupt it when the caller leaves', async () => {
-    const begun = deferred<Call>();
-    await serve({ 'backups.save': (_, given) => (begun.resolve(given), deferred<never>().promise) });
+    const begun = Promise.withResolvers<Call>();
+    await serve({ 'backups.save': (_, given) => (begun.resolve(given), Promise.withResolvers<never>().promise) });
     const answered = send(EXCHANGES['backups.save'].request);
     const { signal } = await begun.promise;
     await clock.advance(15_000);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { PODS } from '../../../../src/api/resource.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
@@ -14,7 +14,7 @@ describe('the index of labels', () => {
   it('finds what a scan finds, while pods come and change their labels', async () => {
     const steps = fc.array(fc.tuple(pod, labels), { maxLength: 12 });
     await fc.assert(
-      fc.asyncProperty(steps, async (changes) => {
+      fc.property(steps, async (changes) => {
         const clock = new ManualClock();
         const client = new MemoryClient({ clock, random: seededRandom(1) });
         const informers = new InformerSet({ client, clock, log: silentLogger });

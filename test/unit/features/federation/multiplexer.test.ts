@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { Duplex, PassThrough } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
+import { duplexOf } from '../../../../src/base/duplex.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { LinkMemory, TotalMemory } from '../../../../src/features/federation/links/memory.js';
 import { MAX_STREAMS, Multiplexer } from '../../../../src/features/federation/links/multiplexer.js';
@@ -12,7 +13,7 @@ const MIB = 1024 * 1024;
 function wire(): [Duplex, Duplex] {
   const [there, back] = [new PassThrough(), new PassThrough()];
   const end = (writable: PassThrough, readable: PassThrough) =>
-    Duplex.from({ writable, readable }).on('error', () => undefined);
+    duplexOf({ writable, readable }).on('error', () => undefined);
   return [end(there, back), end(back, there)];
 }
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Stored } from '../../../../src/api/object.js';
 import { formatMaintenance, MAINTENANCE } from '../../../../src/api/skein/maintenance.js';
 import { formatMove, MOVE, MOVE_ATTEMPTED, REBALANCE } from '../../../../src/api/skein/rebalancing.js';
@@ -186,9 +186,9 @@ describe('the plan of rebalancing', function () {
       return { nodes, targets, workloads, topology: new Topology(nodes, targets) };
     });
 
-  it('ends, never returns to a placement, and makes no node or zone more crowded', () => {
+  it('ends, never returns to a placement, and makes no node or zone more crowded', async () => {
     let moves = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(clusters, ({ nodes, targets, topology, workloads: first }) => {
         const zoneOf = (name = '') => nodes[Number(name.slice(1))]?.metadata.labels?.[ZONE] ?? name;
         const pairs = (all: readonly Workload[], place: (node?: string) => unknown) =>
@@ -211,8 +211,8 @@ describe('the plan of rebalancing', function () {
     assert(moves > 200, `only ${moves} moves were tried`);
   });
 
-  it('finds every node from which a move would be an improvement', () => {
-    fc.assert(
+  it('finds every node from which a move would be an improvement', async () => {
+    await fc.assert(
       fc.property(clusters, ({ targets, topology, workloads }) => {
         const spread = new Spread((workloads[0] as Workload).pods, topology);
         const sources = [...targets].filter((from) => [...targets].some((to) => spread.improves(from, to)));
@@ -224,8 +224,8 @@ describe('the plan of rebalancing', function () {
     );
   });
 
-  it('ends within one replica of even on equal nodes', () => {
-    fc.assert(
+  it('ends within one replica of even on equal nodes', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.constantFrom('a', 'a', 'a', 'b', 'c'), { minLength: 2, maxLength: 30 }), (on) => {
         const end = outcome(NODES, workload('web', on, requesting('100m')));
         const counts = 'abc'.split('').map((name) => end.split(name).length - 1);

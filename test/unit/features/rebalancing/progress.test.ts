@@ -1,6 +1,6 @@
 /** The rebalancer's steps together with the ReplicaSet's plan, with anything else happening in between. */
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Stored } from '../../../../src/api/object.js';
 import { isReady } from '../../../../src/api/readiness.js';
 import { formatMove, MOVE, moveOf, type MoveMark } from '../../../../src/api/skein/rebalancing.js';
@@ -98,12 +98,12 @@ describe('a move', function () {
       assert.equal(moveOf(annotated(NEW, { [MOVE]: text })), undefined);
   });
 
-  it('never costs a ready replica and leaves no extra pod, whatever happens between its steps', () => {
+  it('never costs a ready replica and leaves no extra pod, whatever happens between its steps', async () => {
     const happening = fc.oneof(
       fc.record({ type: fc.constantFrom('rebalancer', 'controller', 'older controller', 'ready', 'interruption') }),
       fc.record({ type: fc.constantFrom('unready', 'deleted', 'scaled', 'time'), n: fc.nat(7) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(happening, { maxLength: 20 }), (history) => {
         let [pods, replicas, nowMs] = [[...WEB.pods, NEW], 6, NOW];
         const change = (uid: string | undefined, how: (pod: Stored<Pod>) => Stored<Pod>) =>

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { RotationOrder, RotationStage } from '../../../../src/api/skein/key-rotation.js';
 import {
   amendRotation,
@@ -108,13 +108,13 @@ class Model {
 }
 
 describe('the phases of a key rotation', () => {
-  it('never let a peer use keys that another does not trust, and end, in any order of events', () => {
+  it('never let a peer use keys that another does not trust, and end, in any order of events', async () => {
     const kinds = fc.oneof(
       { weight: 30, arbitrary: fc.constantFrom('read', 'report', 'step', 'advance' as const) },
       { weight: 1, arbitrary: fc.constantFrom('failOver', 'leaveOut' as const) },
     ) as fc.Arbitrary<'read' | 'report' | 'step' | 'advance' | 'failOver' | 'leaveOut'>;
     const events = fc.array(fc.tuple(kinds, fc.constantFrom(...NAMES)), { maxLength: 300, size: 'max' });
-    fc.assert(
+    await fc.assert(
       fc.property(events, (history) => {
         const model = new Model();
         const fair = NAMES.flatMap((name) =>

@@ -172,7 +172,9 @@ describe('sleep', () => {
 
   it('stays awake for a packet that passes just before the rule', async () => {
     await create();
-    kernel.beforeChange = (wanted) => void (wanted?.queue && !kernel.rules?.queue && kernel.send());
+    kernel.beforeChange = (wanted) => {
+      if (wanted?.queue && !kernel.rules?.queue) kernel.send();
+    };
     await clock.advance(IDLE_MS);
     assert.deepEqual([kernel.delivered.length, kernel.rules?.queue], [1, undefined]);
     assertNeverStopped();

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { decode, encode } from 'dns-packet';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeQuery } from '../../../../src/node/dns/message.js';
 
 describe('decoding DNS queries', () => {
   const good = encode({ type: 'query', id: 9, questions: [{ name: 'a.example', type: 'A' }] });
 
-  it('never throws, and answers what it refuses with a well-formed reply', () => {
+  it('never throws, and answers what it refuses with a well-formed reply', async () => {
     const arbitrary = fc.oneof(
       fc.uint8Array({ maxLength: 200 }).map((bytes) => Buffer.from(bytes)),
       // A good query with a few bytes changed, and cut somewhere.
@@ -18,7 +18,7 @@ describe('decoding DNS queries', () => {
           return bytes.subarray(0, length);
         }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(arbitrary, (bytes) => {
         const decoded = decodeQuery(bytes);
         if (decoded.kind === 'refused') assert.equal(decode(decoded.reply).type, 'response');

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { deferred } from '../../../../src/base/deferred.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { ImageManager, type PullPolicy } from '../../../../src/node/images/image-manager.js';
@@ -75,7 +74,7 @@ describe('a private image on a node', () => {
 
   it('is not left open by an agent that died after the pull', async () => {
     const pull = runtime.pullImage.bind(runtime);
-    const arrived = deferred();
+    const arrived = Promise.withResolvers<void>();
     runtime.pullImage = (reference) => (runtime.addImage(reference), arrived.resolve(), new Promise(() => undefined));
     void mayUse([LOGIN]);
     await arrived.promise;

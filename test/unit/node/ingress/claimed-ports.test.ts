@@ -63,8 +63,9 @@ describe('the ports of Ingresses and Gateways', function () {
         ...deps,
         ingressClaims: ingress,
         recorder: {
-          event: ({ metadata }, _type, _reason, message) =>
-            void (/reserved/.test(message) && reserved.add(metadata.name)),
+          event: ({ metadata }, _type, _reason, message) => {
+            if (/reserved/.test(message)) reserved.add(metadata.name);
+          },
         },
       },
       { mode: 'iptables', nodeName: 'here', localhostNodePorts: false },

@@ -120,7 +120,12 @@ describe('the registration of a node', () => {
         clock,
         machine,
         runtime,
-        log: { ...silentLogger, warn: () => void warnings++ },
+        log: {
+          ...silentLogger,
+          warn: () => {
+            warnings++;
+          },
+        },
       },
       { nodeName: 'b', addresses: ['192.0.2.2'], kubeletVersion: 'v1', kubeletPort: 10_250 },
     );

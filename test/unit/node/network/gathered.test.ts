@@ -9,7 +9,9 @@ describe('work over all nodes', () => {
     const gathered = new Gathered(
       clock,
       () => nodes,
-      () => void runs++,
+      () => {
+        runs++;
+      },
     );
     gathered.ask();
     assert.equal(runs, 1);

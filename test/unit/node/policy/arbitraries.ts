@@ -1,5 +1,5 @@
 /** Small random clusters: few names and labels, so that selectors meet pods. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { LabelSelector, Stored } from '../../../../src/api/object.js';
 import type { ContainerPort, Namespace, Pod } from '../../../../src/api/types/core-v1.js';
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '../../../../src/api/types/networking-v1.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { requireAddress } from '../../../../src/base/ip-address.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Stored } from '../../../../src/api/object.js';
 import type { Namespace, Pod } from '../../../../src/api/types/core-v1.js';
 import { PolicyCompiler } from '../../../../src/node/policy/compiler.js';
@@ -35,9 +35,9 @@ class View {
 }
 
 describe('NetworkPolicies as a table', () => {
-  it('lets through what the documentation of NetworkPolicies says, and nothing else', function () {
+  it('lets through what the documentation of NetworkPolicies says, and nothing else', async function () {
     this.timeout(120_000);
-    fc.assert(
+    await fc.assert(
       fc.property(clusters, fc.constantFrom(...NODES), (cluster, node) => {
         const table = new View(node).table(cluster);
         for (const packet of packetsOf(cluster)) {
@@ -48,7 +48,7 @@ describe('NetworkPolicies as a table', () => {
     );
   });
 
-  it('is the same after changes as for who sees all at once', () => {
+  it('is the same after changes as for who sees all at once', async () => {
     const changed = fc
       .record({
         before: clusters,
@@ -59,7 +59,7 @@ describe('NetworkPolicies as a table', () => {
         const pods = [...before.pods.slice(0, keeps.pods), ...after.pods.slice(keeps.pods, 5)];
         return [before, { ...after, pods, policies: keeps.policies ? before.policies : after.policies }] as const;
       });
-    fc.assert(
+    await fc.assert(
       fc.property(changed, fc.constantFrom(...NODES), ([before, after], node) => {
         const view = new View(node);
         view.table(before);

@@ -13,7 +13,9 @@ describe('the write end of a named pipe', () => {
   /** `meanwhile` runs after an attempt has found no reader. */
   function open(meanwhile: () => unknown, signal = new AbortController().signal) {
     const clock = new ManualClock();
-    clock.sleep = async () => void (await meanwhile());
+    clock.sleep = async () => {
+      await meanwhile();
+    };
     return openFifoWriter(clock, path, signal);
   }
 

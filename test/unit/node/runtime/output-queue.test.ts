@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
-import { deferred } from '../../../../src/base/deferred.js';
 import { OutputQueue } from '../../../../src/node/runtime/output-queue.js';
 
 describe("a program's output queue", () => {
@@ -8,7 +7,7 @@ describe("a program's output queue", () => {
   const megabyte = (value: number) => Buffer.alloc(1_000_000, value);
 
   it('waits for the reader, reads at most 4 MiB ahead when told to, and keeps the order', async () => {
-    const [queue, resumed] = [new OutputQueue(new AbortController().signal), deferred()];
+    const [queue, resumed] = [new OutputQueue(new AbortController().signal), Promise.withResolvers<void>()];
     const taken: unknown[] = [];
     const take = (data: Uint8Array) => resumed.promise.then(() => taken.push(data[0]));
     const first = queue.put(take, megabyte(1));
@@ -26,7 +25,7 @@ describe("a program's output queue", () => {
   it('stops waiting for a stuck reader at an abort', async () => {
     const abort = new AbortController();
     const queue = new OutputQueue(abort.signal);
-    const waits = [queue.put(() => deferred().promise, megabyte(1)), queue.flush()];
+    const waits = [queue.put(() => Promise.withResolvers<void>().promise, megabyte(1)), queue.flush()];
     assert.deepEqual(await Promise.all(waits.map(isSettled)), [false, false]);
     abort.abort();
     assert.deepEqual(await Promise.all(waits.map(isSettled)), [true, true]);

@@ -27,7 +27,6 @@ describe('saving memory', function () {
   this.timeout(60_000);
 
   it('starts a process anew once, unless its user has told the allocator how to be', async function () {
-    if (!('execve' in process)) this.skip();
     const script = `const { restartFrugal } = await import(${JSON.stringify(MODULE)});
       console.log('start'); restartFrugal(); console.log(process.env.MALLOC_MMAP_THRESHOLD_);`;
     const file = join(await mkdtemp(join(tmpdir(), 'skein-frugal-')), 'program.mjs');

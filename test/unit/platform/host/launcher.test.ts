@@ -5,7 +5,7 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { systemClock } from '../../../../src/base/clock.js';
 import { systemCommand } from '../../../../src/platform/host/command.js';
 import { launchedCommand } from '../../../../src/platform/host/launcher.js';
@@ -58,7 +58,7 @@ describe('programs run through a shell that stays', () => {
     });
     const words = fc.array(word, { minLength: 1, maxLength: 30, size: 'max' });
     await fc.assert(
-      fc.asyncProperty(words, async (given) => {
+      fc.property(words, async (given) => {
         const result = await launchedCommand.run('printf', ['%s\\0', ...given]);
         assert.deepEqual(result, { code: 0, stdout: given.map((text) => `${text}\0`).join(''), stderr: '' });
       }),

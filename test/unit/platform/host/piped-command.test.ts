@@ -78,7 +78,9 @@ describe('a piped program', function () {
 
   it('is reported when it is missing, or does not read', async () => {
     const input = () => Readable.from([Buffer.alloc(1_000_000)]);
-    const output = async (content: Bytes) => void (await buffer(content));
+    const output = async (content: Bytes) => {
+      await buffer(content);
+    };
     assert.equal((await run(['no-such-program'], { input: input(), output })).code, NOT_INSTALLED);
     assert.equal((await run(['false'], { input: input() })).code, 1);
   });

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { systemClock } from '../../../../src/base/clock.js';
-import { deferred } from '../../../../src/base/deferred.js';
 import { Judge, type Sample, type Verdict } from '../../../../src/platform/host/watchdog/judge.js';
 import { ownThreadPath, ThreadCpu } from '../../../../src/platform/host/watchdog/thread-cpu.js';
 import { SLOTS, WorkBoard } from '../../../../src/platform/host/watchdog/work-board.js';
@@ -114,7 +113,7 @@ describe('the work tracker', () => {
   });
 
   it('does not attribute to a run what it wakes up, schedules or leaves behind', async () => {
-    const [woken, later] = [deferred(), deferred()];
+    const [woken, later] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const seen = [woken.promise.then(current)];
     await tracker.run('a', async () => {
       woken.resolve();

@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { connect as connectFrom, createServer, type AddressInfo, type Socket } from 'node:net';
 import { PassThrough, type Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { deferred } from '../../../../src/base/deferred.js';
 import { ConnectionLimit } from '../../../../src/platform/net/connection-limit.js';
 import { dialTcp, TcpForwarder, type TcpForwarderOptions } from '../../../../src/platform/net/tcp-forwarder.js';
 
@@ -90,7 +89,7 @@ describe('a TCP forwarder', () => {
   });
 
   it('closes a stream whose dial ends after the forwarder was closed', async () => {
-    const [asked, dialled] = [deferred(), deferred<Duplex>()];
+    const [asked, dialled] = [Promise.withResolvers<void>(), Promise.withResolvers<Duplex>()];
     const { forwarder, connect } = await forwarding(() => (asked.resolve(), dialled.promise));
     const answer = text(connect());
     await asked.promise;

@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict';
-import { deferred } from '../../../../src/base/deferred.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { Receipts, type Receipt } from '../../../../src/volumes/replicated/receipts.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
 
 describe('receipts on a disk that stalls', () => {
   function stalled(first?: Receipt) {
-    const [clock, disk, written] = [new ManualClock(), deferred(), [] as (Receipt | undefined)[]];
+    const [clock, disk, written] = [new ManualClock(), Promise.withResolvers<void>(), [] as (Receipt | undefined)[]];
     const store = {
       read: () => Promise.resolve(first),
       write: (_: string, receipt: Receipt | undefined) => disk.promise.then(() => void written.push(receipt)),

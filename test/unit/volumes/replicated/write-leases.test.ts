@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { deferred } from '../../../../src/base/deferred.js';
 import { IMPOSSIBLE } from '../../../../src/base/impossible.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
@@ -73,8 +72,10 @@ describe('the right to write to a volume', () => {
           deadlines.set(boot, forMs);
           frozen.delete(boot);
         },
-        ensureDeadline: (_, forMs) =>
-          Promise.resolve(void (deadlines.get(boot) === Infinity && deadlines.set(boot, forMs))),
+        ensureDeadline: (_, forMs) => {
+          if (deadlines.get(boot) === Infinity) deadlines.set(boot, forMs);
+          return Promise.resolve();
+        },
         receipts: memoryReceipts(disk),
         saveLineage: () => Promise.resolve(),
         isInEveryMajority: () => peers.length <= 2 && peers.includes(node),
@@ -177,8 +178,8 @@ describe('the right to write to a volume', () => {
   });
 
   it('stays lost when an abandonment fails while its writers are killed for that loss', async () => {
-    const killed = deferred();
-    const abandoned = deferred();
+    const killed = Promise.withResolvers<void>();
+    const abandoned = Promise.withResolvers<void>();
     await restartWith({ stopWriters: () => killed.promise });
     await a.record('v', { term: a.holding().get('v') ?? 0, count: 1 });
     const failed = assert.rejects(
@@ -274,7 +275,10 @@ describe('the right to write to a volume', () => {
     a.setMinSnapshot('v', COPY);
     await firstIsLost();
     let removals = 0;
-    const arrive = () => b.unlessMine(['v'], async () => void removals++);
+    const arrive = () =>
+      b.unlessMine(['v'], async () => {
+        removals++;
+      });
     await Promise.all([arrive(), b.acquire('v'), arrive()]);
     assert.deepEqual([holder(), removals], ['b', 1]);
   });

@@ -6,7 +6,10 @@ describe('a step that copies share', () => {
   let clock: ManualClock;
   let step: SharedStep;
   let runs: number;
-  const work = () => Promise.resolve(void runs++);
+  const work = () => {
+    runs++;
+    return Promise.resolve();
+  };
 
   beforeEach(() => {
     clock = new ManualClock();

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SLICE_BYTES, SlicedWriter } from '../../../../../src/control/apiserver/front/sliced-writer.js';
 
 function recorded() {
@@ -15,9 +15,9 @@ function recorded() {
 }
 
 describe('a response that is written in slices', () => {
-  it('arrives whole and in order, with at most one slice under way, before it ends', () => {
+  it('arrives whole and in order, with at most one slice under way, before it ends', async () => {
     const step = fc.oneof(fc.nat(100), fc.nat(3 * SLICE_BYTES), fc.constant('taken' as const));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
         const { writer, written, pending } = recorded();
         const [given, done]: [Buffer[], number[]] = [[], []];

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { newestRun } from '../../../../../src/control/controllers/cronjob/plan.js';
 import { scheduleOf } from '../../../../../src/control/controllers/cronjob/times.js';
 
@@ -7,7 +7,7 @@ const HOUR_MS = 3_600_000;
 const FROM_MS = Date.parse('2026-03-20T00:00:00Z');
 
 describe('the newest run that was missed', () => {
-  it('is the last one before now, also of schedules with gaps and in zones that change their clocks', () => {
+  it('is the last one before now, also of schedules with gaps and in zones that change their clocks', async () => {
     const schedules = fc
       .tuple(
         fc.constantFrom('0', '30', '*/20', '5,10'),
@@ -26,7 +26,7 @@ describe('the newest run that was missed', () => {
       for (let at = schedule.next(earliest); at !== undefined && at <= now; at = schedule.next(at)) last = at;
       assert.equal(newestRun(schedule, earliest, now).newest, last, `${text} in ${zone}`);
     });
-    fc.assert(property, { seed: 20_261_218, numRuns: 60 });
+    await fc.assert(property, { seed: 20_261_218, numRuns: 60 });
   });
 
   it('keeps the distance of @every', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { seededRandom } from '../../../../../src/base/random.js';
 import { controllerOf } from '../../../../../src/api/object.js';
 import { DEPLOYMENTS, EVENTS, PODS, REPLICASETS } from '../../../../../src/api/resource.js';
@@ -194,7 +194,7 @@ describe('Deployment controller', () => {
       fc.nat(60).map((percent) => `${percent}%`),
     );
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.integer(),
         fc.integer({ min: 1, max: 7 }),
         limit,

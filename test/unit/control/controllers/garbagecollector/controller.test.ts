@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { deferred } from '../../../../../src/base/deferred.js';
 import { DEFINITIONS } from '../../../../../src/api/customresources/status.js';
 import { isNotFound } from '../../../../../src/api/errors.js';
 import type { KubeObject } from '../../../../../src/api/object.js';
@@ -231,7 +230,7 @@ describe('an orphan deletion', () => {
     const ownerReferences = [{ apiVersion: 'v1', kind: 'ConfigMap', name: 'owner', uid: owner.metadata.uid ?? '' }];
     await h.client.create<KubeObject>(widgets, { metadata: { namespace: 'ns', name: 'kept', ownerReferences } });
     await h.client.delete(CONFIGMAPS, 'ns', 'owner', { propagationPolicy: 'Orphan' });
-    const listing = deferred();
+    const listing = Promise.withResolvers<void>();
     const list = h.client.list.bind(h.client);
     h.client.list = async (resource, options) => {
       if (resource === widgets) await listing.promise;

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { IndexSet } from '../../../../../src/control/controllers/job/index-set.js';
 
 describe('IndexSet', () => {
@@ -18,9 +18,9 @@ describe('IndexSet', () => {
     assert.equal(IndexSet.parse(undefined, 5).toString(), '');
   });
 
-  it('is the set of its numbers', () => {
+  it('is the set of its numbers', async () => {
     const numbers = fc.array(fc.nat(40));
-    fc.assert(
+    await fc.assert(
       fc.property(numbers, numbers, (a, b) => {
         const both = IndexSet.of(a).with(IndexSet.of(b));
         const model = new Set([...a, ...b]);

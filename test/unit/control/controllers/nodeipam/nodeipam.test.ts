@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ApiError } from '../../../../../src/api/errors.js';
 import { NODES } from '../../../../../src/api/resource.js';
 import type { Node } from '../../../../../src/api/types/core-v1.js';
@@ -38,8 +38,8 @@ describe('the plan of pod CIDRs', () => {
     assert.deepEqual(exhausted, ['d']);
   });
 
-  it('never gives out networks that overlap', () => {
-    fc.assert(
+  it('never gives out networks that overlap', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.option(fc.tuple(fc.nat(255), fc.integer({ min: 20, max: 28 }))), { maxLength: 20 }),
         (nodes) => {

@@ -1,6 +1,6 @@
 /** What holds for every autoscaler, whatever its rules, its pods and its past. */
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { HorizontalPodAutoscalerBehavior } from '../../../../../src/api/types/autoscaling-v2.js';
 import type { PodGroups } from '../../../../../src/control/controllers/podautoscaler/pod-groups.js';
 import {
@@ -57,8 +57,8 @@ const runs = fc.tuple(
 );
 
 describe('every autoscaler', () => {
-  it('stays within its bounds, and never turns against what is wanted', () => {
-    fc.assert(
+  it('stays within its bounds, and never turns against what is wanted', async () => {
+    await fc.assert(
       fc.property(runs, ([min, max, wishes, behavior]) => {
         for (const { before, wanted, after } of steps(min, { min, max }, wishes, behavior)) {
           assert.ok(after >= min && after <= max, `${after} is not within ${min} and ${max}`);
@@ -70,8 +70,8 @@ describe('every autoscaler', () => {
     );
   });
 
-  it('grows no faster than its most generous policy', () => {
-    fc.assert(
+  it('grows no faster than its most generous policy', async () => {
+    await fc.assert(
       fc.property(runs, ([min, max, wishes, behavior]) => {
         const all = steps(min, { min, max }, wishes, behavior);
         const { policies = [], selectPolicy } = behavior?.scaleUp ?? {};
@@ -85,7 +85,7 @@ describe('every autoscaler', () => {
               const start = period[0]?.before ?? before;
               return type === 'Pods' ? start + value : Math.ceil((start * (100 + value)) / 100);
             });
-            const most = selectPolicy === 'Min' ? Math.min(...allowed) : Math.max(...allowed);
+            const most: number = selectPolicy === 'Min' ? Math.min(...allowed) : Math.max(...allowed);
             assert.ok(after <= most, `${before} became ${after}, not ${most}`);
           }
         }
@@ -93,8 +93,8 @@ describe('every autoscaler', () => {
     );
   });
 
-  it('does not shrink below what was wanted within its window', () => {
-    fc.assert(
+  it('does not shrink below what was wanted within its window', async () => {
+    await fc.assert(
       fc.property(runs, ([min, max, wishes, behavior]) => {
         const windowMs = (behavior?.scaleDown?.stabilizationWindowSeconds ?? 300) * 1_000;
         const all = steps(min, { min, max }, wishes, behavior);
@@ -108,11 +108,11 @@ describe('every autoscaler', () => {
     );
   });
 
-  it('gets to what is wanted for long enough, unless it may not', () => {
+  it('gets to what is wanted for long enough, unless it may not', async () => {
     const open = behaviors.filter(
       (one) => one?.scaleUp.selectPolicy !== 'Disabled' && one?.scaleDown.selectPolicy !== 'Disabled',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 20 }), fc.integer({ min: 1, max: 20 }), open, (start, wanted, behavior) => {
         // A pod each ten minutes at least, after ten minutes of waiting.
         const all = steps(start, { min: 1, max: 20 }, Array<number>(40 * 22).fill(wanted), behavior);
@@ -146,8 +146,8 @@ describe('every number of replicas', () => {
     return { current, replicas: replicasByPods(current, values, groups, measure, TOLERANCE) };
   }
 
-  it('only grows with the use', () => {
-    fc.assert(
+  it('only grows with the use', async () => {
+    await fc.assert(
       fc.property(cluster, fc.integer({ min: 1, max: 500 }), ({ uses, target, isPercent }, more) => {
         const less = proposed(uses, 0, 0, target, isPercent).replicas;
         const busier = uses.map((use) => use + more);
@@ -156,8 +156,8 @@ describe('every number of replicas', () => {
     );
   });
 
-  it('is careful with pods of which little is known', () => {
-    fc.assert(
+  it('is careful with pods of which little is known', async () => {
+    await fc.assert(
       fc.property(cluster, ({ uses, missing, unready, target, isPercent }) => {
         const { current, replicas } = proposed(uses, missing, unready, target, isPercent);
         // As if they did nothing, and as if they were fully used.
@@ -171,8 +171,8 @@ describe('every number of replicas', () => {
     );
   });
 
-  it('is enough for a total, and no more than it takes', () => {
-    fc.assert(
+  it('is enough for a total, and no more than it takes', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 100 }),
         fc.integer({ min: 0, max: 1_000_000 }),

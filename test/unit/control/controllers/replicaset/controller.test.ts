@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ApiError } from '../../../../../src/api/errors.js';
 import { controllerOf } from '../../../../../src/api/object.js';
 import { EVENTS, PODS, REPLICASETS, REPLICATION_CONTROLLERS } from '../../../../../src/api/resource.js';
@@ -168,7 +168,7 @@ describe('ReplicaSet controller', () => {
 
   it('never creates too many, and converges, however the cache lags', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.integer(),
         fc.array(fc.record({ hold: fc.boolean(), replicas: fc.integer({ min: 0, max: 8 }), waitMs: fc.nat(500) }), {
           minLength: 1,

@@ -89,7 +89,12 @@ describe('a restore', () => {
       const object = { ...blank, imagePullSecrets: [{ name: 'saved' }] };
       h.client.seed(SERVICEACCOUNTS, { ...blank, ...(own && { imagePullSecrets: own }) });
       await h.clock.advance(5_000);
-      await restore(async (claim) => void (await bind(claim)), [{ ...SERVICEACCOUNTS, object }]);
+      await restore(
+        async (claim) => {
+          await bind(claim);
+        },
+        [{ ...SERVICEACCOUNTS, object }],
+      );
       assert.deepEqual(h.client.all(SERVICEACCOUNTS)[0]?.imagePullSecrets, own ?? object.imagePullSecrets);
     });
   }
@@ -105,7 +110,8 @@ describe('a restore', () => {
   it('restores the other claims and then fails if an archive is unusable, without trying that again', async () => {
     const { phase, message } = await restore(async (claim) => {
       if (claim === 'one') throw new BackupError('malformed', 'ERR_UNUSABLE_ARCHIVE');
-      return void (await bind(claim));
+      await bind(claim);
+      return;
     });
     assert.deepEqual(
       [phase, message, loads],

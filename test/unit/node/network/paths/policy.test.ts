@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { seededRandom } from '../../../../../src/base/random.js';
 import { ROUTE_MODES } from '../../../../../src/node/network/model.js';
 import {
@@ -46,8 +46,8 @@ describe('the paths that two nodes may use', () => {
     assert.match(policy(able, bare, 'private').reason ?? '', /^b lacks WireGuard/);
   });
 
-  it('are never in clear text beyond a private link in the mode auto', () => {
-    fc.assert(
+  it('are never in clear text beyond a private link in the mode auto', async () => {
+    await fc.assert(
       fc.property(announcements, counterparts, fc.constantFrom<LanKind>('public', 'none'), (a, b, link) => {
         const { allowed, initial } = policy({ ...a, mode: 'auto' }, b, link);
         assert.ok([...allowed, initial ?? 'wireguard'].every((kind) => ENCRYPTED.includes(kind)));
@@ -57,16 +57,16 @@ describe('the paths that two nodes may use', () => {
     assert.match(policy(able, bare, 'none').reason ?? '', /must be encrypted, but b lacks WireGuard/);
   });
 
-  it('are the same from both ends', () => {
-    fc.assert(
+  it('are the same from both ends', async () => {
+    await fc.assert(
       fc.property(announcements, announcements, links, (a, b, link) => {
         assert.deepEqual({ ...policy(a, b, link), reason: '' }, { ...policy(b, a, link), reason: '' });
       }),
     );
   });
 
-  it('are never in clear text if either has the mode wireguard', () => {
-    fc.assert(
+  it('are never in clear text if either has the mode wireguard', async () => {
+    await fc.assert(
       fc.property(announcements, counterparts, links, (a, b, link) => {
         const strict: Announcement = { ...a, mode: 'wireguard' };
         for (const { allowed, tolerated, initial } of [policy(strict, b, link), policy(a, strict, link)]) {

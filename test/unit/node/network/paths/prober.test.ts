@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { requireAddress, requireNetwork } from '../../../../../src/base/ip-address.js';
 import { seededRandom } from '../../../../../src/base/random.js';
 import type { Carrier, RouteMode } from '../../../../../src/node/network/model.js';
@@ -216,7 +216,7 @@ describe('the choice of a path', () => {
     assert.equal(world.mtuOf('a', 'b'), 1328);
   });
 
-  it('ends on the best path that passes, at both ends, after any history of faults', () => {
+  it('ends on the best path that passes, at both ends, after any history of faults', async () => {
     const pairs = ['ab', 'ac', 'ad', 'bc', 'bd', 'cd'];
     const edges = ['ab direct', ...pairs.flatMap((pair) => [`${pair} wireguard`, `${pair} stream`])];
     const phase = fc.record({
@@ -224,7 +224,7 @@ describe('the choice of a path', () => {
       stopped: fc.subarray(['a', 'b', 'c', 'd']),
       ms: fc.integer({ min: 100, max: 4_000 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(phase, { maxLength: 4 }), fc.subarray(edges), (history, last) => {
         const world = Object.assign(new World('abcd', [], { link: 'ab' }), { jitterMs: 100 });
         for (const { open, stopped, ms } of [...history, { open: last, stopped: [], ms: 15_000 }]) {

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
-import { deferred } from '../../../../../src/base/deferred.js';
 import { silentLogger } from '../../../../../src/base/log.js';
 import { openUdpSocket } from '../../../../../src/node/network/paths/probe-sockets.js';
 import type { Remote } from '../../../../../src/node/network/paths/remote.js';
@@ -9,7 +8,7 @@ import { ManualClock } from '../../../../simulator/manual-clock.js';
 
 describe('the stream to a node', () => {
   it('stays open for four probes, however far apart their turns are', async () => {
-    const [clock, opened] = [new ManualClock(), deferred()];
+    const [clock, opened] = [new ManualClock(), Promise.withResolvers<void>()];
     const pair = { leads: true, probed: ['stream'], works: () => false };
     const remote = { id: 'b', isRunning: true, peer: { name: 'b' }, pair } as unknown as Remote;
     const mesh = { openStream: () => Promise.resolve(new PassThrough()), onStream: () => () => undefined };

@@ -3,7 +3,6 @@ import { mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promi
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../../../../src/base/clock.js';
-import { deferred } from '../../../../../src/base/deferred.js';
 import { LogCopy } from '../../../../../src/node/logs/log-copy.js';
 import { fromCri } from '../../../../../src/node/runtime/cri-lines.js';
 import { rotateLog } from '../../../../../src/node/runtime/cri/log-files.js';
@@ -43,7 +42,7 @@ describe('logs of a CRI runtime', () => {
     const line = (text: string) => `2026-01-01T00:00:00.1Z stdout F ${text}\n`;
     await writeFile(path, line('before'));
     await rename(path, `${path}.1`);
-    const waits = deferred<void>();
+    const waits = Promise.withResolvers<void>();
     const timer: typeof systemClock.timer = (ms, callback) => {
       waits.resolve();
       return systemClock.timer(ms, callback);
