@@ -186,7 +186,7 @@ Options:
       ['frob', /^error: unknown command 'frob'$/],
       ['gett pods', /^error: unknown command 'gett' \(Did you mean get\?\)$/],
       ['agent --frob', /^error: unknown option '--frob'$/],
-      ['agent extra', /^error: too many arguments for 'agent'\. Expected 0 arguments but got 1\.$/],
+      ['agent extra', /^error: too many arguments for 'agent'\. Expected 0 arguments but got 1: extra\.$/],
       ['agent --api-port banana', /^error: invalid configuration: apiPort: .*$/],
       ['agent --runtime podman', /^error: invalid configuration: runtime: .*$/],
       ['agent --api-port 70000', /^error: .*: apiPort: must be a port from 0 to 65535, not "70000" \(--api-port\)$/],
