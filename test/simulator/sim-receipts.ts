@@ -4,7 +4,8 @@ import type { Receipt, ReceiptStore } from '../../src/volumes/replicated/receipt
 export const memoryReceipts = (receipts = new Map<string, Receipt>()): ReceiptStore => ({
   read: (volume) => Promise.resolve(receipts.get(volume)),
   write: (volume, receipt) => {
-    receipt ? receipts.set(volume, receipt) : receipts.delete(volume);
+    if (receipt) receipts.set(volume, receipt);
+    else receipts.delete(volume);
     return Promise.resolve();
   },
 });

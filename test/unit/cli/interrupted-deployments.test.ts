@@ -113,7 +113,7 @@ describe('a deployment that was interrupted', function () {
     assert.match(out + err, /Continuing the deployment that was interrupted[^]*The update was rolled back\./);
     assert.deepEqual(await images(), ['api:1', 'web:1']);
     const secrets = (await names(SECRETS)).filter((name) => name.startsWith('api'));
-    assert.deepEqual(secrets.map((name) => name.split('-')[1]!).toSorted(), ['env', 'words']);
+    assert.deepEqual(secrets.map((name): string => name.split('-')[1]).toSorted(), ['env', 'words']);
   });
 
   it('counts as finished if all its services have become healthy since', async () => {
