@@ -8,6 +8,9 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import type { Command } from 'commander';
 import { isNotFound } from '../../api/errors.js';
+import { olderThanPrevious, PREVIOUS_RELEASE } from '../../api/features/previous-release.js';
+import { NODES } from '../../api/resource.js';
+import { printable } from '../../base/printable.js';
 import type { HttpClient } from '../../client/http-client.js';
 import type { UpgradeState } from '../../installation/upgrade.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
@@ -32,6 +35,7 @@ interface Peer {
   readonly address?: string;
   readonly apiPort?: number;
   readonly witness?: boolean;
+  readonly version?: string;
 }
 interface Status {
   readonly leader?: string;
@@ -75,6 +79,7 @@ async function upgradeAll(archives: readonly Archive[], flags: ConnectionFlags, 
       `${away.join(', ')} cannot be reached: bring it back first, or remove it with \`skein peer remove\`; nothing was changed`,
     );
   }
+  await checkReleases(client, status);
   const peers = orderOf(status);
   const clients = new Map<string, HttpClient>();
   await Promise.all(peers.map(async (peer) => clients.set(peer.name, await connectToPeer(peer, flags, context))));
@@ -132,6 +137,20 @@ export function orderOf({ peers, leader }: Pick<Status, 'peers' | 'leader'>): re
 function missingOf({ peers, registered = [] }: Status): string[] {
   const alive = new Set(peers.filter(({ liveness }) => liveness !== 'dead').map(({ id }) => id));
   return registered.filter(({ id }) => !alive.has(id)).map(({ name }) => name);
+}
+
+/** Nodes count while they are away too, because they would return beside the new release. */
+async function checkReleases(client: HttpClient, { peers }: Status): Promise<void> {
+  const nodes = (await client.list(NODES)).items.map(({ metadata, status }) => ({
+    name: metadata.name,
+    version: status?.nodeInfo?.kubeletVersion,
+  }));
+  const older = olderThanPrevious([...nodes, ...peers.filter(({ witness }) => witness)]);
+  if (older.length === 0) return;
+  throw new CliError(
+    `upgrade ${printable(older.join(', '))} to ${PREVIOUS_RELEASE} first, with that release's \`skein upgrade\` or \`skein install\`, ` +
+      'or remove what is gone with `skein peer remove`; nothing was changed',
+  );
 }
 
 async function checkPeer(name: string, client: HttpClient, outcome = 'nothing was changed'): Promise<void> {

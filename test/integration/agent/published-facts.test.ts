@@ -99,4 +99,14 @@ describe('facts that an agent publishes', function () {
       return (stdout + stderr).includes('web: https://blog.test:8443/');
     });
   });
+
+  it('stop `skein upgrade` while a node has a release before the previous one', async () => {
+    const api = await first.open();
+    const status = { nodeInfo: { kubeletVersion: 'v1.36.4+skein.0.4.0' } };
+    await api.call('POST', '/api/v1/nodes', { metadata: { name: 'attic' }, status });
+    const upgrade = () => first.skein(MAIN, 'upgrade', MAIN);
+    await assert.rejects(upgrade(), /upgrade attic \(0\.4\.0\) to 0\.5\.0 first.*nothing was changed/);
+    await first.skein(MAIN, 'delete', 'node', 'attic');
+    await assert.rejects(upgrade(), /is not a service made by `skein install`/);
+  });
 });
