@@ -2,7 +2,8 @@
 // is on disk: it is replaced after the build, and put back by `postpack`, which runs this module.
 //
 // For a Git URL, npm reads the committed file first and installs its dependencies, unused. `bundleDependencies` there leaves out those
-// with install scripts, and makes npm build skein before it unpacks the others, which the build would displace (npm/cli#6984).
+// with install scripts, and makes npm build skein before it unpacks the others, which the build would displace (npm/cli#6984). It
+// cannot list them all: npm ignores `overrides` below a bundled package.
 import { existsSync, linkSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 

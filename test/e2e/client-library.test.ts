@@ -179,9 +179,12 @@ describe('the JavaScript client library', function () {
         done();
       },
     });
+    // The library does not handle the error with which its own stream ends.
+    const ended = new Promise<Error>((resolve) => into.once('pipe', (source) => source.once('error', resolve)));
     const stop = await new Log(config).log(NAMESPACE, 'talker', 'c', into, { follow: true });
     await eventually('the log arrives', 20_000, () => Promise.resolve(said.includes('started')));
     stop.abort();
+    assert.equal((await ended).name, 'AbortError');
   });
 
   it('forwards a port to a pod of another peer', async () => {

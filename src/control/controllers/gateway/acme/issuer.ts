@@ -178,8 +178,14 @@ async function existingAccount(client: Client, { interceptors }: Http) {
   }
 }
 
-/** The module is loaded when the first certificate is requested; most clusters never request one. */
-const load = async () => (await import('acme-client')).default;
+/**
+ * The module is loaded when the first certificate is requested; most clusters never request one. `overrides` in
+ * package.json gives it skein's own `@peculiar/x509`, because two versions share a registry and break each other.
+ */
+async function load() {
+  await import('reflect-metadata');
+  return (await import('acme-client')).default;
+}
 
 let configured = false;
 
