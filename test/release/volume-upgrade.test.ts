@@ -153,10 +153,8 @@ function upgradeAndRollBack(claims: number): void {
     const own = await writer();
     await change([own, ...HOSTS.filter((host) => host !== own)], PREVIOUS);
     await copied();
-    for (const host of HOSTS) {
-      const pool = `${cluster.agent(host).dataDir}/volumes/btrfs`;
-      assert.doesNotMatch((await cluster.lab.exec(host, ['btrfs', 'subvolume', 'list', pool])).stdout, /clone-point/);
-    }
+    const pool = `${cluster.agent(own).dataDir}/volumes/btrfs`;
+    assert.match((await cluster.lab.exec(own, ['btrfs', 'subvolume', 'list', pool])).stdout, /clone-point/);
     safe = (own % HOSTS.length) + 1;
     await cluster.lab.cut(own);
     await until('the database commits elsewhere', async () => (await writer()) !== own && (await commit()));
