@@ -87,12 +87,20 @@ export class ImageHolder implements Service {
     const wake = (namespace: string | undefined) => {
       if (namespace) this.controller.queue.addAfter(namespace, GATHER_MS);
     };
-    const ofPod = (pod: Pod | undefined) => pod && usesOf(pod).map(({ reference, hasRun }) => [reference, hasRun]);
+    // A plan reads all pods of the namespace. A pod that has not run changes it only by keeping a held image.
+    const ofPod = (pod: Pod | undefined) => {
+      const held = this.held.get(pod?.metadata.namespace ?? '');
+      return (pod ? usesOf(pod) : [])
+        .filter(({ reference, hasRun }) => hasRun || held?.has(reference))
+        .map(({ reference, hasRun }) => [reference, hasRun]);
+    };
     this.pods.addHandler({
       onUpsert: (pod, before) => {
         if (!sameJson(ofPod(pod), ofPod(before))) wake(pod.metadata.namespace);
       },
-      onDelete: (pod) => wake(pod.metadata.namespace),
+      onDelete: (pod) => {
+        if (ofPod(pod).length > 0) wake(pod.metadata.namespace);
+      },
     });
     this.volumes.addHandler({
       onUpsert(volume, before) {

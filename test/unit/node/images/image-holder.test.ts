@@ -68,6 +68,7 @@ describe('the holder of images', () => {
   let h: Harness;
   let runtime: FakeRuntime;
   let holder: ImageHolder;
+  let nodes: Informer<Node>;
   let registry: string[];
   let pulls: unknown[];
   let fault: string | undefined;
@@ -87,7 +88,7 @@ describe('the holder of images', () => {
     runtime.pullImage = (reference, ...auth: unknown[]) => (pulls.push(auth[0]), pull(reference));
     for (const one of [node('a'), node('b')])
       await h.client.updateStatus(NODES, { ...(await h.client.create(NODES, one)), status: one.status ?? {} });
-    const nodes = new Informer(h, NODES);
+    nodes = new Informer(h, NODES);
     const faults = { set: (_: string, cause: string | undefined) => void (fault = cause) };
     const parts = { nodes, runtime, faults, images: new ImageManager({ ...h, runtime }), authsOf: registryAuths };
     holder = new ImageHolder({ ...h, ...parts, hasRoom: () => Promise.resolve(hasRoom) }, 'b');
@@ -106,6 +107,19 @@ describe('the holder of images', () => {
     await runtime.removeImage('db:1');
     await h.clock.advance(6 * MINUTE_MS);
     assert.deepEqual([await names(), pulls.length], [['db:1'], 2]);
+  });
+
+  it('does not plan again for pods that have not run, unless it holds their image', async () => {
+    await run();
+    let plans = 0;
+    const list = nodes.list.bind(nodes);
+    nodes.list = () => (plans++, list());
+    await run(pod('x', 'other:1', {}, ''));
+    await h.client.delete(PODS, 'shop', 'db-x', { gracePeriodSeconds: 0 });
+    await h.clock.advance(1_000);
+    assert.equal(plans, 0);
+    await run(pod('y', 'db:1', {}, ''));
+    assert.equal(plans, 1);
   });
 
   it('follows a copy that comes to this node', async () => {
