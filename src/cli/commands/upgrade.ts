@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import type { Command } from 'commander';
 import { isNotFound } from '../../api/errors.js';
-import { olderThanPrevious, PREVIOUS_RELEASE } from '../../api/features/previous-release.js';
+import { olderThanPrevious, PREVIOUS_RELEASE } from '../../api/previous-release.js';
 import { NODES } from '../../api/resource.js';
 import { printable } from '../../base/printable.js';
 import type { HttpClient } from '../../client/http-client.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { olderThanPrevious, PREVIOUS_RELEASE } from '../../../src/api/features/previous-release.js';
+import { olderThanPrevious, PREVIOUS_RELEASE } from '../../../src/api/previous-release.js';
 
 describe('machines that are too old for an upgrade', () => {
   it('are those before the previous release, whether or not they name their own', () => {

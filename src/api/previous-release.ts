@@ -1,5 +1,5 @@
 /** Which releases may run beside this one. Pure. */
-import { releaseOf, UNNAMED_WITNESS_RELEASE } from './version.js';
+import { releaseOf, UNNAMED_WITNESS_RELEASE } from './features/version.js';
 
 /** The oldest release from which a running cluster is upgraded. Each release raises it. */
 export const PREVIOUS_RELEASE = '0.5.0';

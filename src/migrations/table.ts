@@ -1,0 +1,4 @@
+/** Every migration, in the order in which they run. A released row never changes, and levels never decrease. */
+import type { Migration } from './migration.js';
+
+export const MIGRATIONS: readonly Migration[] = [];
