@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import protobuf from 'protobufjs';
-import { FEATURE_GATES } from '../src/api/features/gates.js';
+import { DISABLED_GATES, ENABLED_GATES } from '../src/api/features/gates.js';
 import { loadData, type DataName } from '../src/api/schema/data.js';
 import { Descriptions, loadDescriptions } from '../src/api/schema/descriptions.js';
 import { readPackage, schemaNameOf, type GoPackage } from './generate-api.d/go-source.js';
@@ -72,7 +72,8 @@ for (const home of packages.values()) {
       schema['x-kubernetes-group-version-kind'] = [{ group: '', kind: struct.type.name, version: 'v1' }];
     }
     const gates = struct.type.fields?.flatMap(({ markers }) => markers.get('featureGate')?.[0]?.split(',') ?? []);
-    for (const gate of gates ?? []) if (!(gate in FEATURE_GATES)) unknownGates.add(gate);
+    for (const gate of gates ?? [])
+      if (!(gate in DISABLED_GATES) && !ENABLED_GATES.includes(gate)) unknownGates.add(gate);
   }
   const found = resourcesOf(home, packages);
   if (Object.keys(found).length > 0) resources[groupVersionOf(home)] = found;

@@ -9,7 +9,6 @@ import { uuid } from '../base/random.js';
 import type { VersionRange } from '../base/version-range.js';
 import type { Client } from '../client/client.js';
 import type { ComponentBase } from '../client/component.js';
-import type { KubernetesRelease } from '../cluster/kubernetes-release.js';
 import type { PeerRemoval } from '../cluster/peer-removal.js';
 import { Joins, type JoinsDeps, type JoinsSettings } from '../cluster/joining/joins.js';
 import { meshKeysOf } from '../p2p/libp2p/identity.js';
@@ -27,7 +26,6 @@ export interface JoinPolicyDeps extends ComponentBase, Pick<JoinsDeps, 'mesh' | 
   readonly client: Client;
   readonly replica: Replica;
   readonly keyring: Keyring;
-  readonly release: Pick<KubernetesRelease, 'joinRefusal'>;
   /** No machine gets the keys during a rotation. */
   readonly rotation: { closedFor(what: string): string | undefined; refuseWhileRunning(what: string): void };
   /** `refusal` says why no worker may join now. */
@@ -47,7 +45,7 @@ export function joinEndpoints(
   deps: JoinPolicyDeps,
   config: JoinsSettings & { readonly certificateHours: number },
 ): Pick<AdminDeps, 'join' | 'tokens'> {
-  const { clock, random, log, replica, keyring, release, rotation } = deps;
+  const { clock, random, log, replica, keyring, rotation } = deps;
   const { clusterId, clusterCidr, serviceCidr } = keyring.identity;
   const { membership } = deps.mesh;
   const tokens = createTokenStore(deps.client);
@@ -83,7 +81,6 @@ export function joinEndpoints(
         ),
     unfit: (formats: VersionRange) =>
       formatRefusal({ formats: FORMATS, level: replica.level }, { formats, level: FIRST_FORMAT }),
-    outdated: (kubernetes: number | undefined) => release.joinRefusal(kubernetes),
     peers: () => joins.peers(),
   };
   const joins: Joins = new Joins(

@@ -184,7 +184,6 @@ function servicesOf(peer: Peer, enrolment: Enrolment, onFailure: (error: unknown
     ...mesh.services,
     replica,
     peer.quota,
-    api.release,
     search,
     gatekeeper,
     removal.checkpoint,

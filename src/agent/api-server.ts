@@ -47,20 +47,19 @@ export function createApiServer(peer: Peer, features: PeerFeatures, importImage:
 
 function adminDeps(peer: Peer, features: PeerFeatures): Omit<AdminDeps, 'importImage'> {
   const { base, config, identity, keyring, address, mesh, sites, replica, registry, api } = peer;
-  const { client, release, sessions, oidc } = api;
+  const { client, sessions, oidc } = api;
   const { clock } = base;
   const { membership } = mesh;
   const { servers } = sites;
   const fresh = () => api.reads.fresh(undefined);
   const nodes = () => replica.list(NODES);
-  const joining = { ...base, ...features.joins, client, replica, keyring, release, mesh, address };
+  const joining = { ...base, ...features.joins, client, replica, keyring, mesh, address };
   return {
     ...joinEndpoints({ ...joining, tls: () => peer.certificates.tls }, config),
     removePeer: (name, force) => fresh().then(() => removeMachine(joining, name, force)),
     caPem: () => keyring.ca.bundlePem,
     status: () => ({
       ...describeStatus(identity.clusterId, replica, mesh, clock.monotonicMs(), warningTexts(features.warnings())),
-      kubernetes: release.state,
       ...features.status(),
     }),
     problems: features.problems,

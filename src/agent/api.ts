@@ -14,7 +14,6 @@ import { registerMetricsKinds } from '../control/apiserver/resourcemetrics/kinds
 import { ResourceMetrics } from '../control/apiserver/resourcemetrics/resource-metrics.js';
 import { DEFAULT_SAMPLER, UsageSampler, type SamplerOptions } from '../control/apiserver/resourcemetrics/sampler.js';
 import type { ObjectStore } from '../store/object-store.js';
-import { KubernetesRelease } from '../cluster/kubernetes-release.js';
 import type { Certificates } from '../security/identity/certificates.js';
 import type { Keyring } from '../security/identity/keyring.js';
 import type { AgentConfig } from './config.js';
@@ -60,7 +59,7 @@ export function createApi(base: AgentBase, config: AgentConfig, parts: ApiParts)
     },
     { clusterDomain: config.clusterDomain },
   );
-  const { reads, client } = pipeline;
+  const { reads } = pipeline;
   const pool = nodeConnectionPool({ keepAlive: true, maxSockets: SOCKETS_PER_NODE });
   const unpooled = nodeConnectionPool({ keepAlive: false, maxSockets: SOCKETS_PER_NODE });
   const tlsFor = (name: string) =>
@@ -81,14 +80,10 @@ export function createApi(base: AgentBase, config: AgentConfig, parts: ApiParts)
   });
   const sampler = new UsageSampler({ clock, kubelets: nodes }, samplerOptions(config));
   const resourceMetrics = new ResourceMetrics({ reads, clock, sampler });
-  const { membership } = mesh;
-  const release = new KubernetesRelease({ log: base.log, kinds: registry, membership, store: replica, client });
   return {
     ...pipeline,
     nodes,
     resourceMetrics,
-    /** Follows the Kubernetes release that all peers have; to be started right after the store. */
-    release,
     metricsApis: new MetricsApis({ ...pipeline, registry, resourceMetrics }),
     followers: audit
       ? new ServiceGroup('apiserver-parts', [pipeline.followers, audit.file], base.log)
@@ -108,7 +103,6 @@ export function fencedClients(store: ObjectStore, pipeline: ApiPipeline, random:
       reads,
       random,
       metrics,
-      features: pipeline.client.features,
     });
 }
 

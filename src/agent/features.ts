@@ -83,7 +83,7 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
   };
 }
 
-const coreWarnings = ({ config, identity, replica, sites, containment, mesh, api, quota }: Peer): PeerWarnings[] => [
+const coreWarnings = ({ config, identity, replica, sites, containment, mesh, quota }: Peer): PeerWarnings[] => [
   storeWarnings(config.dataDir, replica),
   quota.warnings(),
   {
@@ -91,6 +91,5 @@ const coreWarnings = ({ config, identity, replica, sites, containment, mesh, api
     PodRangeOverlap: nodeRangeWarnings(identity.clusterCidr, replica.list(NODES)),
     WorkQuarantined: containment.warnings(),
     PeerUnconnected: mesh.warnings(),
-    FeatureIgnored: api.release.warnings(),
   },
 ];

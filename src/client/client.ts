@@ -2,7 +2,6 @@
  * All that a component sees of the cluster. Implemented in process by the API server (no HTTP, no copies: returned
  * objects are frozen and shared) and over HTTPS for the CLI and light nodes. Every method throws `ApiError`.
  */
-import type { FeatureName, Features } from '../api/features/gates.js';
 import type { KubeObject, Stored } from '../api/object.js';
 import type { ResourceRef } from '../api/resource.js';
 import type { Identity } from './identity.js';
@@ -56,16 +55,7 @@ export interface DeleteOptions {
   readonly preconditions?: { readonly uid?: string; readonly resourceVersion?: string };
 }
 
-/**
- * Whether the cluster serves a feature now; it does not while a peer has an older build. True if the client cannot
- * determine it.
- */
-export const servesFeature = (client: Pick<Client, 'features'>, feature: FeatureName): boolean =>
-  client.features?.has(feature) ?? true;
-
 export interface Client {
-  /** The Kubernetes release that is served: see `servesFeature`. */
-  readonly features?: Features | undefined;
   /** A client whose writes policies and webhooks see as that component's. Absent where credentials decide. */
   actingAs?(identity: Identity): Client;
   get<T extends KubeObject>(resource: ResourceRef<T>, namespace: string, name: string): Promise<Stored<T>>;

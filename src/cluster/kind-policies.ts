@@ -1,12 +1,11 @@
 /** How each kind is kept and merged (`KindPolicies`), from its schema and the table in the design. */
 import { forgetOldest } from '../base/oldest-first.js';
-import { OLDEST_MINOR } from '../api/features/gates.js';
 import { KUBELET_LABEL } from '../api/skein/node-kinds.js';
 import { controllerOf, type KubeObject } from '../api/object.js';
 import { readyCondition } from '../api/readiness.js';
 import { builtInCompiler } from '../api/schema/built-in.js';
 import type { KindRegistry } from '../api/schema/registry.js';
-import { schemaAt } from '../api/schema/releases.js';
+import { firstSchemaOf } from '../api/schema/first-schemas.js';
 import type { Node } from '../api/types/core-v1.js';
 import { GENERIC_LAYOUT, layoutOf, type Layout } from '../store/crdt/shape.js';
 import type { KindPolicies, KindPolicy } from '../store/kind-policy.js';
@@ -121,12 +120,12 @@ function makePolicy(registry: Pick<KindRegistry, 'all'>, group: string, resource
 
 /**
  * A layout is part of the data format: peers of all builds must lay an object out alike. So it follows the schemas of
- * the first release, in which a later field is a leaf and a later kind has the generic layout.
+ * Kubernetes 1.32, in which a later field is a leaf and a later kind has the generic layout.
  */
 function layoutFor(registry: Pick<KindRegistry, 'all'>, group: string, resource: string): Layout {
   const info = registry.all().find((one) => one.group === group && one.resource === resource);
   const { schemas } = builtInCompiler();
-  const named = (name: string) => schemaAt(OLDEST_MINOR, name, schemas[name]);
+  const named = (name: string) => firstSchemaOf(name, schemas[name]);
   const schema = info && named(info.schemaName);
   return schema ? layoutOf(schema, (ref) => named(ref.slice(ref.lastIndexOf('/') + 1))) : GENERIC_LAYOUT;
 }

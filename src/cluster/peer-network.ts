@@ -4,7 +4,7 @@
  * the way stays the same.
  */
 import type { VersionRange } from '../base/version-range.js';
-import { minorOf } from '../api/features/version.js';
+import { registeredMinorOf } from '../api/previous-release.js';
 import type { MembershipView } from '../p2p/membership-view.js';
 import type { PeerId, Transport } from '../p2p/transport.js';
 import { FIRST_FORMAT, FORMATS } from '../store/formats.js';
@@ -105,7 +105,7 @@ export function createPeerNetwork(
     kubernetesOf: (peer) => {
       // A dead peer's last report may be older than the registry's entry.
       const member = membership.members().find(({ id, liveness }) => id === peer && liveness !== 'dead');
-      return minorOf(member?.attributes['version']);
+      return registeredMinorOf(member?.attributes['version']);
     },
     rttMs: (peer) => {
       // Whole milliseconds keep a peer's reports equal at rest, so that the transport need not send them again.

@@ -1,7 +1,7 @@
 /** The list of Kubernetes' conformance tests (rows.tsv), and which rows are known to fail. */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { NEWEST_MINOR } from '../../src/api/features/gates.js';
+import { SERVED_MINOR } from '../../src/api/features/gates.js';
 
 export interface Row {
   readonly id: string;
@@ -62,7 +62,7 @@ export function readRows(): readonly Row[] {
       block,
       image,
       note,
-      inRelease: Number(/^v1\.(\d+)/.exec(release)?.[1]) <= NEWEST_MINOR,
+      inRelease: Number(/^v1\.(\d+)/.exec(release)?.[1]) <= SERVED_MINOR,
     };
   });
 }

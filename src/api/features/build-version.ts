@@ -1,15 +1,16 @@
 /** The response of `/version`. */
-import { NEWEST_MINOR, OLDEST_MINOR } from './gates.js';
-import { gitVersionOf } from './version.js';
+import { SERVED_MINOR } from './gates.js';
 
-export const versionOf = (minor: number) => ({
+const PATCH = 4;
+
+export const VERSION = Object.freeze({
   major: '1',
-  minor: String(minor),
+  minor: String(SERVED_MINOR),
   emulationMajor: '1',
-  emulationMinor: String(minor),
+  emulationMinor: String(SERVED_MINOR),
   minCompatibilityMajor: '1',
-  minCompatibilityMinor: String(OLDEST_MINOR),
-  gitVersion: gitVersionOf(minor),
+  minCompatibilityMinor: '32',
+  gitVersion: `v1.${SERVED_MINOR}.${PATCH}+skein`,
   gitCommit: '',
   gitTreeState: 'clean',
   buildDate: '1970-01-01T00:00:00Z',
@@ -17,6 +18,3 @@ export const versionOf = (minor: number) => ({
   compiler: 'node',
   platform: `${process.platform}/${process.arch === 'x64' ? 'amd64' : process.arch}`,
 });
-
-/** The version of this build. `/version` has that of the release which the cluster serves. */
-export const VERSION = Object.freeze(versionOf(NEWEST_MINOR));

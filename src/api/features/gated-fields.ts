@@ -1,36 +1,30 @@
-/**
- * Finds the fields of an object that a Kubernetes release does not accept: those of gates that are off, and those it
- * lacks.
- */
+/** Finds the fields of an object whose feature gates are off. */
 import { isRecord } from '../../base/is-record.js';
-import { addedIn } from '../schema/releases.js';
 import type { ObjectNode, SchemaNode } from '../schema/schema.js';
-import { FEATURE_GATES } from './gates.js';
+import { DISABLED_GATES } from './gates.js';
 
 export interface GatedField {
   readonly holder: Record<string, unknown>;
   readonly name: string;
-  /** `spec.containers[0].resizePolicy` */
-  readonly path: string;
-  /** The gate's name, or the field's own where it has no gate. */
+  /** Whether it lies below the object's `status`. */
+  readonly isStatus: boolean;
+  /** The gate's name. */
   readonly feature: string;
-  /** The release from which it is accepted; infinite if none is served. */
-  readonly since: number;
 }
 
 /** The part of a schema that leads to such fields. Lists are passed through. */
 interface Plan {
-  readonly gated: readonly Pick<GatedField, 'name' | 'feature' | 'since'>[];
+  readonly gated: readonly Pick<GatedField, 'name' | 'feature'>[];
   readonly below: readonly (readonly [name: string, plan: Plan, isMap: boolean])[];
 }
 
-const GATE_OF_FIELD = new Map<string, Pick<GatedField, 'feature' | 'since'>>(
-  Object.entries(FEATURE_GATES).flatMap(([feature, { since, fields }]) =>
-    fields.map((field) => [`io.k8s.api.${field}`, { feature, since }] as const),
+const GATE_OF_FIELD = new Map<string, string>(
+  Object.entries(DISABLED_GATES).flatMap(([feature, fields]) =>
+    fields.map((field) => [`io.k8s.api.${field}`, feature] as const),
   ),
 );
 
-const plans = new Map<number, Map<ObjectNode, Plan | undefined>>();
+const plans = new Map<ObjectNode, Plan | undefined>();
 
 function structIn(node: SchemaNode): ObjectNode | undefined {
   if (node.kind === 'list') return structIn(node.items);
@@ -38,55 +32,44 @@ function structIn(node: SchemaNode): ObjectNode | undefined {
   return node.kind === 'object' ? node : undefined;
 }
 
-function planOf(node: ObjectNode, minor: number): Plan | undefined {
-  let known = plans.get(minor);
-  if (!known) plans.set(minor, (known = new Map<ObjectNode, Plan | undefined>()));
-  if (known.has(node)) return known.get(node);
+function planOf(node: ObjectNode): Plan | undefined {
+  if (plans.has(node)) return plans.get(node);
   // Ends the recursion of types that contain themselves, none of which has a gated field.
-  known.set(node, undefined);
+  plans.set(node, undefined);
   const gated: Plan['gated'][number][] = [];
   const below: Plan['below'][number][] = [];
   for (const [name, field] of node.fields) {
-    const full = `${node.name}.${name}`;
-    const gate = GATE_OF_FIELD.get(full) ?? { feature: full, since: addedIn(full) };
+    const feature = GATE_OF_FIELD.get(`${node.name}.${name}`);
     const struct = structIn(field.node);
-    const plan = gate.since <= minor && struct && planOf(struct, minor);
-    if (gate.since > minor) gated.push({ name, ...gate });
+    const plan = feature === undefined && struct && planOf(struct);
+    if (feature !== undefined) gated.push({ name, feature });
     else if (plan) below.push([name, plan, field.node.kind === 'map']);
   }
   const plan = gated.length + below.length > 0 ? { gated, below } : undefined;
-  known.set(node, plan);
+  plans.set(node, plan);
   return plan;
 }
 
-function collect(value: unknown, plan: Plan, steps: (string | number)[], found: GatedField[]): void {
+/** `isStatus` is undefined at the top of the object. */
+function collect(value: unknown, plan: Plan, found: GatedField[], isStatus?: boolean): void {
   if (Array.isArray(value)) {
-    for (let index = 0; index < value.length; index++) collectAt(value[index], index, plan, steps, found);
+    for (const item of value) collect(item, plan, found, isStatus);
     return;
   }
   if (!isRecord(value)) return;
   for (const gate of plan.gated) {
-    if (value[gate.name] === undefined) continue;
-    const path = [...steps, gate.name].map((step) => (typeof step === 'number' ? `[${step}]` : `.${step}`)).join('');
-    found.push({ ...gate, holder: value, path: path.slice(1) });
+    if (value[gate.name] !== undefined) found.push({ ...gate, holder: value, isStatus: isStatus === true });
   }
   for (const [name, inner, isMap] of plan.below) {
     const child = value[name];
-    if (child !== undefined)
-      collectAt(isMap && isRecord(child) ? Object.values(child) : child, name, inner, steps, found);
+    collect(isMap && isRecord(child) ? Object.values(child) : child, inner, found, isStatus ?? name === 'status');
   }
 }
 
-function collectAt(value: unknown, step: string | number, plan: Plan, steps: (string | number)[], found: GatedField[]) {
-  steps.push(step);
-  collect(value, plan, steps, found);
-  steps.pop();
-}
-
 /** `schema` must be of a built-in kind: what is worked out for it is kept. */
-export function gatedFieldsOf(schema: ObjectNode, object: unknown, minor: number): readonly GatedField[] {
-  const plan = planOf(schema, minor);
+export function gatedFieldsOf(schema: ObjectNode, object: unknown): readonly GatedField[] {
+  const plan = planOf(schema);
   const found: GatedField[] = [];
-  if (plan) collect(object, plan, [], found);
+  if (plan) collect(object, plan, found);
   return found;
 }

@@ -38,7 +38,6 @@ export const RULES = {
   },
   SafeMode: { summary: 'has a peer in safe mode', remedy: 'Restart it without `--safe-mode` after the repair.' },
   WorkQuarantined: { summary: 'skips quarantined work', remedy: 'Change or delete the object.', isSilent: true },
-  FeatureIgnored: { summary: 'uses a feature that some peers lack', remedy: UPGRADE },
   WorkersUnrestricted: { summary: 'does not restrict its workers', remedy: UPGRADE },
   RotationIncomplete: { summary: 'has not replaced its keys everywhere', remedy: 'See `skein rotate --status`.' },
   RebootPending: {

@@ -5,12 +5,10 @@
  */
 import { builtInView, type StorageView } from '../conversion/conversion.js';
 import type { CustomResourceRules } from '../customresources/rules.js';
-import { NEWEST_MINOR, ServedRelease, type Features } from '../features/gates.js';
-import { apiVersionOf, type ResourceRef } from '../resource.js';
+import type { ResourceRef } from '../resource.js';
 import { builtInCompiler } from './built-in.js';
 import { loadData } from './data.js';
 import { CATEGORIES, SHORT_NAMES } from './discovery-names.js';
-import { addedIn } from './releases.js';
 import type { ObjectNode, OpenApiSchema, SchemaCompiler, SchemaNode } from './schema.js';
 
 /** A kind and its schema, with or without a resource of its own (`Scale`, `Eviction`, `DeleteOptions` have none). */
@@ -45,8 +43,6 @@ export interface ResourceInfo extends ResourceRef, KindInfo {
   readonly view: StorageView | undefined;
   /** The rules that a custom resource's definition sets for its objects; undefined for built-in kinds. */
   readonly rules: CustomResourceRules | undefined;
-  /** The feature gates of the registry that it is in. */
-  readonly features: Features;
 }
 
 export interface GroupInfo {
@@ -112,7 +108,6 @@ export class KindRegistry {
   readonly #kinds = new Map<string, KindInfo>();
   readonly #generations = new Map<string, number>();
   readonly #builtInGroups = new Set<string>();
-  readonly #release = new ServedRelease();
   #generation = 0;
   #all: readonly ResourceInfo[] | undefined;
   #groups: readonly GroupInfo[] | undefined;
@@ -127,25 +122,6 @@ export class KindRegistry {
     for (const [groupVersion, entries] of Object.entries(resources)) registry.#addBuiltIn(groupVersion, entries);
     for (const { group } of registry.all()) registry.#builtInGroups.add(group);
     return registry;
-  }
-
-  /** The Kubernetes release that is served: the newest, until `serve` is called. */
-  get features(): Features {
-    return this.#release;
-  }
-
-  /** Changes the release. Kinds of later releases stay registered, so that components can read them: see `isServed`. */
-  serve(minor: number): void {
-    if (minor === this.#release.minor) return;
-    this.#release.minor = minor;
-    for (const info of this.all()) this.#changed(info);
-  }
-
-  /** Whether the release that is served has the resource, and the subresource if one is named. */
-  isServed(resource: ResourceRef, subresource = ''): boolean {
-    if (this.#release.minor === NEWEST_MINOR) return true;
-    const name = `${apiVersionOf(resource)}/${resource.resource}`;
-    return Math.max(addedIn(name), addedIn(`${name}/${subresource}`)) <= this.#release.minor;
   }
 
   /** Whether the group is Kubernetes' own; the core group is the empty text. */
@@ -190,7 +166,7 @@ export class KindRegistry {
 
   #computeGroups(): readonly GroupInfo[] {
     const versions = new Map<string, string[]>();
-    for (const { group, version } of this.all().filter((info) => this.isServed(info))) {
+    for (const { group, version } of this.all()) {
       const list = versions.get(group) ?? [];
       if (!list.includes(version)) list.push(version);
       versions.set(group, list);
@@ -202,7 +178,7 @@ export class KindRegistry {
 
   /** The served resources of one group and version. */
   resources(group: string, version: string): readonly ResourceInfo[] {
-    return this.all().filter((info) => info.group === group && info.version === version && this.isServed(info));
+    return this.all().filter((info) => info.group === group && info.version === version);
   }
 
   /** What `register` would add; nothing is registered. Cheap: schemas are compiled when they are first used. */
@@ -244,7 +220,6 @@ export class KindRegistry {
       listKind: kind.listKind ?? `${kind.kind}List`,
       view: kind.view,
       rules: kind.rules,
-      features: this.#release,
     });
   }
 
@@ -334,7 +309,6 @@ export class KindRegistry {
       listKind: `${kind}List`,
       view: builtInView(group, version, resource),
       rules: undefined,
-      features: this.#release,
     });
   }
 

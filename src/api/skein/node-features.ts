@@ -2,7 +2,7 @@
  * What a pod needs of its node beyond Kubernetes 1.32, and whether a node has it. The scheduler, admission and the
  * kubelet ask the same.
  */
-import { NEWEST_MINOR } from '../features/gates.js';
+import { SERVED_MINOR } from '../features/gates.js';
 import type { DeepReadonly } from '../object.js';
 import type { Container, NodeStatus, PodSpec } from '../types/core-v1.js';
 import { handlerWordsOf } from './hidden-words.js';
@@ -35,10 +35,10 @@ const declaredBySkein = (name: string) => (status: Status) =>
 
 /** The minor version of the node's kubelet; a node that does not say has the newest. */
 const minorOf = (status: Status | undefined): number =>
-  Number(/^v1\.(\d+)\./.exec(status?.nodeInfo?.kubeletVersion ?? '')?.[1] ?? NEWEST_MINOR);
+  Number(/^v1\.(\d+)\./.exec(status?.nodeInfo?.kubeletVersion ?? '')?.[1] ?? SERVED_MINOR);
 
-/** An old kubelet may ignore fields. After a rollback it also leaves in place what a newer one has declared. */
-export const isOldNode = (status: Status | undefined): boolean => minorOf(status) < NEWEST_MINOR;
+/** An old upstream kubelet may ignore fields. After a downgrade it leaves in place what a newer one has declared. */
+export const isOldNode = (status: Status | undefined): boolean => minorOf(status) < SERVED_MINOR;
 
 export const hasPodLevelResources = (spec: Spec | undefined): boolean =>
   Object.keys(spec?.resources?.requests ?? {}).length + Object.keys(spec?.resources?.limits ?? {}).length > 0;
@@ -64,7 +64,7 @@ const FEATURES: readonly NodeFeature[] = [
     field: 'recursiveReadOnly: Enabled',
     isUsed: (_, containers) =>
       containers.some(({ volumeMounts }) => volumeMounts?.some((mount) => mount.recursiveReadOnly === 'Enabled')),
-    // Earlier releases of skein do not say.
+    // A kubelet whose runtime lists no handlers does not say.
     isSupported: (status) => handlerFeatures(status)?.recursiveReadOnlyMounts !== false,
   },
   {

@@ -30,6 +30,7 @@ export interface CreateContext {
 /** Kinds whose `metadata.generation` counts changes of what the user asks for. */
 const WITH_GENERATION = new Set([
   '/ReplicationController',
+  '/Pod',
   '/PodTemplate',
   'admissionregistration.k8s.io/MutatingAdmissionPolicy',
   'admissionregistration.k8s.io/MutatingAdmissionPolicyBinding',
@@ -90,10 +91,7 @@ const MAX_GENERATED_PREFIX = 58;
 
 const keyOf = ({ group, kind }: Pick<ResourceInfo, 'group' | 'kind'>) => `${group}/${kind}`;
 const hasStatus = (info: ResourceInfo) => info.subresources.has('status');
-const hasGeneration = (info: ResourceInfo) =>
-  info.custom ||
-  WITH_GENERATION.has(keyOf(info)) ||
-  (keyOf(info) === '/Pod' && info.features.has('PodObservedGenerationTracking'));
+const hasGeneration = (info: ResourceInfo) => info.custom || WITH_GENERATION.has(keyOf(info));
 
 /** RFC 3339 to the second, as `metav1.Time` is written. */
 export const timestamp = rfc3339;

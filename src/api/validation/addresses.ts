@@ -37,10 +37,7 @@ export function validateCidr(errors: FieldErrors, field: string, text = '') {
   if (network === undefined) {
     const hasZeros = parseNetwork(withoutLeadingZeros(text)) !== undefined;
     errors.invalid(field, text, hasZeros ? 'must not have leading 0s in IP or prefix length' : BAD_CIDR);
-  } else if (
-    errors.features.has('StrictIPCIDRValidation') &&
-    parseAddress(text.split('/')[0]) !== firstAddress(network)
-  ) {
+  } else if (parseAddress(text.split('/')[0]) !== firstAddress(network)) {
     errors.invalid(field, text, 'must not have bits set beyond the prefix length');
   }
   return network;

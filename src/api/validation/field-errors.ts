@@ -1,7 +1,6 @@
 /** Collects the errors of one validation, worded as apimachinery's `field.Error`. */
 import { stringifyJson } from '../../base/json.js';
 import type { FieldError } from '../errors.js';
-import { ServedRelease, type Features } from '../features/gates.js';
 import type { NameCheck } from '../names.js';
 
 const quote = (text: string) => JSON.stringify(text);
@@ -13,7 +12,6 @@ function shown(value: unknown): string {
   return stringifyJson(value);
 }
 
-const NEWEST = new ServedRelease();
 /** A rule may find fault with each part of a value. Quoting all of it each time would take quadratic memory. */
 const MAX_QUOTES = 10;
 const SHORT_VALUE = 64;
@@ -22,9 +20,6 @@ export class FieldErrors {
   readonly list: FieldError[] = [];
   private last: { readonly field: string; readonly value: unknown; readonly text: string; quotes: number } | undefined;
   private omitted = 0;
-
-  /** `features`: what the cluster serves, for rules that depend on it. */
-  constructor(readonly features: Features = NEWEST) {}
 
   /** Whether `check` adds no error. */
   passes(check: () => void): boolean {

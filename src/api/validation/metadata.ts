@@ -1,7 +1,5 @@
 /** The rules of ObjectMeta (apimachinery `api/validation`), for every kind. */
-import type { Features } from '../features/gates.js';
 import {
-  dns1035Label,
   dns1123Label,
   dns1123Subdomain,
   maskTrailingDash,
@@ -29,6 +27,8 @@ const cronJobName: NameCheck = (name) => [
 const NAME_RULES: Readonly<Record<string, NameCheck>> = {
   '/Event': pathSegmentName,
   '/Namespace': dns1123Label,
+  // A Service's name may begin with a digit since KEP-5311.
+  '/Service': dns1123Label,
   'apps/StatefulSet': dns1123Label,
   'policy/PodDisruptionBudget': pathSegmentName,
   'apiregistration.k8s.io/APIService': pathSegmentName,
@@ -41,14 +41,7 @@ const NAME_RULES: Readonly<Record<string, NameCheck>> = {
   [`${RBAC}/RoleBinding`]: pathSegmentName,
 };
 
-/** A Service's name may begin with a digit since KEP-5311. */
-export const serviceNameRule = (features: Features): NameCheck =>
-  features.has('RelaxedServiceNameValidation') ? dns1123Label : dns1035Label;
-
-function nameRuleOf({ group, kind, features }: ResourceInfo): NameCheck {
-  const key = `${group}/${kind}`;
-  return key === '/Service' ? serviceNameRule(features) : (NAME_RULES[key] ?? dns1123Subdomain);
-}
+const nameRuleOf = ({ group, kind }: ResourceInfo): NameCheck => NAME_RULES[`${group}/${kind}`] ?? dns1123Subdomain;
 
 export function validateLabels(
   errors: FieldErrors,

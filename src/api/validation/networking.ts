@@ -15,7 +15,6 @@ import type {
   NetworkPolicyPort,
 } from '../types/networking-v1.js';
 import { validateCidr, validateIp } from './addresses.js';
-import { serviceNameRule } from './metadata.js';
 import { domainPrefixedPath, validateLabelSelector } from './selectors.js';
 import type { FieldErrors } from './field-errors.js';
 import type { Sent } from './sent.js';
@@ -30,7 +29,7 @@ const MAX_CONTROLLER = 250;
 
 function validateServiceBackend(errors: FieldErrors, at: string, service: Sent<IngressServiceBackend>): void {
   const { name, port = {} } = service;
-  errors.requiredName(`${at}.service.name`, name, serviceNameRule(errors.features));
+  errors.requiredName(`${at}.service.name`, name, dns1123Label);
   if (port.name && port.number) errors.invalid(at, '', 'cannot set both port name & port number');
   else if (port.name) errors.check(`${at}.service.port.name`, port.name, portName);
   else if (port.number) {

@@ -24,7 +24,7 @@ export function validatePodFeatures(errors: FieldErrors, at: string, spec: Spec)
       const field = `${at}.${list}[${index}]`;
       if (list !== 'ephemeralContainers') {
         validateResizePolicy(errors, `${field}.resizePolicy`, container, spec);
-        validateRestartRules(errors, field, container, list === 'initContainers');
+        validateRestartRules(errors, field, container);
       }
       validateReadOnlyMounts(errors, `${field}.volumeMounts`, container);
       validateEnvFiles(errors, `${field}.env`, container, emptyDirs);
@@ -55,14 +55,9 @@ function validateResizePolicy(
   });
 }
 
-function validateRestartRules(errors: FieldErrors, at: string, container: ReadContainer, isInit: boolean): void {
+function validateRestartRules(errors: FieldErrors, at: string, container: ReadContainer): void {
   const { restartPolicy, restartPolicyRules: rules = [] } = container;
   const field = `${at}.restartPolicy`;
-  if (!errors.features.has('ContainerRestartRules') && rules.length === 0) {
-    if (restartPolicy !== undefined && !isInit) errors.forbidden(field, 'may not be set for non-init containers');
-    else errors.oneOf(field, restartPolicy, ['Always']);
-    return;
-  }
   if (restartPolicy === undefined && rules.length > 0) {
     errors.required(field, 'must specify restartPolicy when restart rules are used');
   }

@@ -163,8 +163,7 @@ function scopeFits(scope: string, resource: string): boolean {
   return scope === 'BestEffort' ? resource === 'pods' : COMPUTE.has(resource) || resource.includes('ephemeral-storage');
 }
 
-const isScope = ({ features }: FieldErrors, scope: string) =>
-  POD_SCOPES.has(scope) || (scope === CLAIM_SCOPE && features.has('VolumeAttributesClass'));
+const isScope = (scope: string) => POD_SCOPES.has(scope) || scope === CLAIM_SCOPE;
 
 function validateScopes(
   errors: FieldErrors,
@@ -174,7 +173,7 @@ function validateScopes(
 ): void {
   const standard = Object.keys(spec.hard ?? {}).filter((name) => QUOTA_RESOURCES.has(name));
   for (const scope of scopes) {
-    if (!isScope(errors, scope)) {
+    if (!isScope(scope)) {
       errors.invalid(field, scopes, 'unsupported scope');
       continue;
     }
@@ -220,10 +219,10 @@ export function validateResourceQuota(errors: FieldErrors, { spec = {} }: Sent<R
     } else if (!['In', 'NotIn', 'Exists', 'DoesNotExist'].includes(operator)) {
       errors.invalid(`${at}.operator`, operator, 'not a valid selector operator');
     }
-    if (!isScope(errors, scopeName)) errors.invalid(`${at}.scopeName`, scopeName, 'unsupported scope');
+    if (!isScope(scopeName)) errors.invalid(`${at}.scopeName`, scopeName, 'unsupported scope');
   });
   if (expressions.length > 0) {
-    const scopes = expressions.map(({ scopeName }) => scopeName ?? '').filter((scope) => isScope(errors, scope));
+    const scopes = expressions.map(({ scopeName }) => scopeName ?? '').filter(isScope);
     validateScopes(errors, at, scopes, spec);
   }
 }

@@ -107,8 +107,11 @@ function validateTrafficPolicies(errors: FieldErrors, spec: Spec): void {
     for (const detail of details) errors.invalid('spec.healthCheckNodePort', healthCheckNodePort, detail);
   }
   errors.oneOf('spec.internalTrafficPolicy', spec.internalTrafficPolicy, ['Cluster', 'Local']);
-  const newer = errors.features.minor >= 36 ? ['PreferSameZone', 'PreferSameNode'] : [];
-  errors.oneOf('spec.trafficDistribution', spec.trafficDistribution, ['PreferClose', ...newer]);
+  errors.oneOf('spec.trafficDistribution', spec.trafficDistribution, [
+    'PreferClose',
+    'PreferSameZone',
+    'PreferSameNode',
+  ]);
 }
 
 function validateSourceRanges(errors: FieldErrors, service: DeepReadonly<Service>): void {

@@ -31,7 +31,7 @@ function ratcheted(
   old: KubeObject,
   check: (errors: FieldErrors, object: KubeObject) => void,
 ): void {
-  const [now, before] = [new FieldErrors(errors.features), new FieldErrors(errors.features)];
+  const [now, before] = [new FieldErrors(), new FieldErrors()];
   check(now, object);
   if (now.list.length === 0) return;
   check(before, old);
@@ -46,7 +46,7 @@ function ratcheted(
 
 /** All errors of an object that is about to be created: decoded, defaulted and prepared. Empty means valid. */
 export function validateCreate(info: ResourceInfo, object: KubeObject): FieldError[] {
-  const errors = new FieldErrors(info.features);
+  const errors = new FieldErrors();
   validateMetadata(errors, info, object.metadata);
   if (info.rules !== undefined) return [...errors.list, ...info.rules.validateCreate(object)];
   RULES[`${info.group}/${info.kind}`]?.create?.(errors, object);
@@ -64,7 +64,7 @@ export function validateUpdate(
   old: KubeObject,
   subresource: string,
 ): FieldError[] {
-  const errors = new FieldErrors(info.features);
+  const errors = new FieldErrors();
   validateMetadataUpdate(errors, object, old);
   ratcheted(errors, object, old, (found, one) => validateMetadata(found, info, one.metadata));
   if (info.rules !== undefined) return [...errors.list, ...info.rules.validateUpdate(object, old, subresource)];

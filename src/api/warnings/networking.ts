@@ -1,6 +1,5 @@
 /** Warnings about Services, their endpoints and NetworkPolicies. */
 import { parseAddress } from '../../base/ip-address.js';
-import type { Features } from '../features/gates.js';
 import type { Endpoints, Service } from '../types/core-v1.js';
 import type { EndpointSlice } from '../types/discovery-v1.js';
 import type { NetworkPolicy } from '../types/networking-v1.js';
@@ -20,7 +19,7 @@ export const addressListWarnings = (list: readonly string[] | undefined, path: s
 
 const OLD_HINTS = 'service.kubernetes.io/topology-aware-hints';
 
-export function serviceWarnings({ metadata, spec = {} }: Sent<Service>, { minor }: Features): string[] {
+export function serviceWarnings({ metadata, spec = {} }: Sent<Service>): string[] {
   const { type, externalName, externalIPs = [], loadBalancerIP } = spec;
   const isHeadless = spec.clusterIP === 'None';
   const hasExternalIps = externalIPs.length > 0;
@@ -36,13 +35,11 @@ export function serviceWarnings({ metadata, spec = {} }: Sent<Service>, { minor 
     isHeadless && spec.sessionAffinity === 'ClientIP' && 'spec.SessionAffinity is ignored for headless services',
     type === 'ExternalName' && hasExternalIps && 'spec.externalIPs is ignored when spec.type is "ExternalName"',
     type !== 'ExternalName' && externalName && 'spec.externalName is ignored when spec.type is not "ExternalName"',
-    minor >= 36 &&
-      hasExternalIps &&
+    hasExternalIps &&
       !isHeadless &&
       type !== 'ExternalName' &&
       'spec.externalIPs is deprecated and may no longer be implemented in some clusters',
-    minor >= 36 &&
-      spec.trafficDistribution === 'PreferClose' &&
+    spec.trafficDistribution === 'PreferClose' &&
       'spec.trafficDistribution: "PreferClose" is deprecated; use "PreferSameZone"',
   ].filter((text): text is string => Boolean(text));
 }

@@ -1,7 +1,6 @@
 /**
  * Warnings about an object that the server accepts: the `Warning:` headers that kubectl prints. Texts are upstream's.
  */
-import type { Features } from '../features/gates.js';
 import { dns1123Label } from '../names.js';
 import type { DeepReadonly, KubeObject } from '../object.js';
 import type { ResourceInfo } from '../schema/registry.js';
@@ -32,12 +31,11 @@ import { claimSpecWarnings, podWarnings } from './pod.js';
 import { secretWarnings } from './secrets.js';
 
 /** `old` is undefined for a new object. */
-type Warner = (object: KubeObject, old: KubeObject | undefined, features: Features) => readonly string[];
+type Warner = (object: KubeObject, old: KubeObject | undefined) => readonly string[];
 
 /** Narrowing is safe: the table's key is the kind that was decoded. */
-const of = <T>(
-  warn: (object: DeepReadonly<T>, old: DeepReadonly<T> | undefined, features: Features) => readonly string[],
-): Warner => warn as unknown as Warner;
+const of = <T>(warn: (object: DeepReadonly<T>, old: DeepReadonly<T> | undefined) => readonly string[]): Warner =>
+  warn as unknown as Warner;
 
 type Templated = DaemonSet | Deployment | Job | ReplicaSet | ReplicationController | StatefulSet;
 
@@ -149,7 +147,7 @@ const WARNERS: Readonly<Record<string, Warner>> = {
   ),
   '/PodTemplate': of<PodTemplate>(({ template = {} }) => podWarnings(template, 'template')),
   '/ReplicationController': of<Templated>(named),
-  '/Service': of<Service>((service, _old, features) => serviceWarnings(service, features)),
+  '/Service': of<Service>(serviceWarnings),
   '/Endpoints': of(endpointsWarnings),
   '/Secret': of(secretWarnings),
   '/ConfigMap': of(dnsWarnings),
@@ -184,5 +182,5 @@ function finalizerWarnings({ metadata }: KubeObject, old: KubeObject | undefined
 /** Warnings about an object as it will be stored. None about a status. */
 export function warningsFor(info: ResourceInfo, object: KubeObject, old?: KubeObject): readonly string[] {
   if (info.custom) return finalizerWarnings(object, old);
-  return WARNERS[`${info.group}/${info.kind}`]?.(object, old, info.features) ?? [];
+  return WARNERS[`${info.group}/${info.kind}`]?.(object, old) ?? [];
 }

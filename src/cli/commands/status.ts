@@ -51,8 +51,6 @@ export interface ClusterStatus {
   readonly backups?: readonly BackupHealth[];
   /** The format in which the cluster writes. */
   readonly level?: number;
-  /** The release that is served, and the peers that keep it from being newer. */
-  readonly kubernetes?: { readonly minor: number; readonly waitingFor: readonly string[] };
 }
 
 interface ClusterView {
@@ -141,18 +139,14 @@ export function statusText(status: ClusterStatus, nowMs = 0): string {
 
 type NameOf = (id: string | null | undefined) => string;
 
-const releaseText = ({ minor, waitingFor }: NonNullable<ClusterStatus['kubernetes']>) =>
-  waitingFor.length === 0 ? `1.${minor}` : `1.${minor} (waiting for the upgrade of ${waitingFor.join(', ')})`;
-
 function summaryRows(
-  { cluster, self, view, mode, leader, revision, head, peers, level, kubernetes }: ClusterStatus,
+  { cluster, self, view, mode, leader, revision, head, peers, level }: ClusterStatus,
   nameOf: NameOf,
 ) {
   const rows = [
     ['Cluster:', cluster.id],
     ['Asked peer:', mode ? `${self.name} (${mode})` : self.name],
     ['Sequencer:', nameOf(leader ?? view?.epoch.leader)],
-    ...(kubernetes ? [['Kubernetes:', releaseText(kubernetes)]] : []),
     ...(level === undefined ? [] : [['Level:', `${level}`]]),
     [
       'Revision:',

@@ -97,8 +97,6 @@ async function create(flags: CreateFlags, context: CliContext): Promise<void> {
   }
   const { client } = await connect(flags, context);
   if (flags.kubelet) {
-    const { minor } = await client.connection.json<{ minor: string }>({ path: '/version' });
-    if (Number(minor) < 36) throw new CliError('upstream kubelets can join once every peer is upgraded', 1);
     await requirePlainRoutes(client);
     context.stdout.write(await createKubeletToken({ client, clock: context.clock, random: systemRandom }, ttlMs));
     return;
@@ -110,18 +108,11 @@ async function create(flags: CreateFlags, context: CliContext): Promise<void> {
     address: flags.address,
     dial: flags.dial,
   });
-  const { token, id, witness, worker, address, dial } = await client.connection.json<Created>({
+  const { token } = await client.connection.json<Created>({
     method: 'POST',
     path: PATH,
     body,
   });
-  const isAddressed = address === flags.address && dial === flags.dial;
-  if ((flags.witness && !witness) || (flags.worker && !worker) || !isAddressed) {
-    // An earlier release ignores these fields and creates an ordinary token for a full peer.
-    await client.connection.request({ method: 'DELETE', path: `${PATH}/${encodeURIComponent(id)}` });
-    const what = isAddressed ? `${flags.worker ? 'worker' : 'witness'} tokens` : 'tokens with --address or --dial';
-    throw new CliError(`this peer cannot create ${what}: upgrade it first`, 1);
-  }
   context.stdout.write(`${token}\n`);
 }
 

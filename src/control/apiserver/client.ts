@@ -5,7 +5,6 @@
 import { noMetrics, type Counter, type Metrics } from '../../base/metrics.js';
 import { uuid, type Random } from '../../base/random.js';
 import { ApiError, badRequest, isConflict, isNotFound, notFoundPath, type Status } from '../../api/errors.js';
-import type { Features } from '../../api/features/gates.js';
 import type { KubeObject, Stored } from '../../api/object.js';
 import { SERVICEACCOUNTS, type ResourceRef } from '../../api/resource.js';
 import type { TokenRequest } from '../../api/types/authentication-v1.js';
@@ -38,7 +37,6 @@ export interface InProcessClientDeps {
   readonly serviceAccounts?: ServiceAccounts;
   /** Where writes are counted, as client-go counts requests. */
   readonly metrics?: Metrics;
-  readonly features?: Features | undefined;
 }
 
 const METHODS: Readonly<Record<WriteVerb, string>> = {
@@ -76,10 +74,6 @@ export class InProcessClient implements Client {
   ) {
     const help = 'Writes of components of this process, by method and code';
     this.requests = (deps.metrics ?? noMetrics).counter('rest_client_requests_total', help, ['code', 'method', 'host']);
-  }
-
-  get features(): Features | undefined {
-    return this.deps.features;
   }
 
   actingAs(identity: Identity): InProcessClient {

@@ -193,7 +193,6 @@ export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOpt
     random,
     serviceAccounts,
     metrics,
-    features: registry.features,
   });
   return {
     reads,

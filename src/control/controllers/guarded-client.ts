@@ -86,9 +86,6 @@ function guarded(client: Client, majority: Majority, needsMajority: (resource: R
 
 function overriding(client: Client, overrides: (inner: Client) => Partial<Pick<Client, 'create' | 'delete'>>): Client {
   return {
-    get features() {
-      return client.features;
-    },
     actingAs: (identity) => overriding(client.actingAs?.(identity) ?? client, overrides),
     get: (...args) => client.get(...args),
     list: (...args) => client.list(...args),

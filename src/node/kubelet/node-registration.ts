@@ -12,7 +12,7 @@ import { SHUTTING_DOWN } from '../../api/skein/maintenance.js';
 import { canonicalQuantity } from '../../api/quantity.js';
 import { NODES } from '../../api/resource.js';
 import type { Node, NodeCondition, NodeStatus, NodeSystemInfo } from '../../api/types/core-v1.js';
-import { servesFeature, type Client } from '../../client/client.js';
+import type { Client } from '../../client/client.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { reservedMemory, type NodeCapacityOptions } from './node-capacity.js';
 import type { NodeFaults } from './node-faults.js';
@@ -23,7 +23,7 @@ import type { MachineFacts } from '../../platform/host/machine-facts.js';
 import { identityPatch, newNode, statusAddresses, type NodeIdentityOptions } from './node-identity.js';
 
 export interface NodeRegistrationOptions extends NodeIdentityOptions, NodeCapacityOptions {
-  /** `v1.32.0+skein` */
+  /** `v1.36.4+skein` */
   readonly kubeletVersion: string;
   readonly kubeletPort: number;
   /** The interval between status checks in milliseconds; 10,000 by default. */
@@ -239,10 +239,8 @@ export class NodeRegistration implements Service {
     const extended = Object.entries(present.status?.capacity ?? {}).filter(([name]) => !Object.hasOwn(whole, name));
     const devices = (part: 'capacity' | 'allocatable') =>
       Array.from(this.deps.devices?.counts() ?? [], ([name, count]) => [name, canonicalQuantity(count[part])] as const);
-    const { declaredFeatures, ...features } = featureStatus(runtime.features());
     return {
-      ...features,
-      ...(servesFeature(this.deps.client, 'NodeDeclaredFeatures') ? { declaredFeatures } : {}),
+      ...featureStatus(runtime.features()),
       addresses: statusAddresses(present, this.options),
       capacity: { ...whole, ...Object.fromEntries([...extended, ...devices('capacity')]) },
       allocatable: {
@@ -264,7 +262,7 @@ export class NodeRegistration implements Service {
   }
 
   private info(version: string | undefined, before: NodeSystemInfo | undefined): NodeSystemInfo {
-    const { client, machine, runtime } = this.deps;
+    const { machine, runtime } = this.deps;
     return {
       architecture: machine.architecture,
       bootID: machine.bootId,
@@ -278,7 +276,7 @@ export class NodeRegistration implements Service {
       machineID: machine.machineId,
       operatingSystem: 'linux',
       osImage: machine.osImage,
-      ...(machine.swapBytes && servesFeature(client, 'NodeSwap') ? { swap: { capacity: machine.swapBytes } } : {}),
+      ...(machine.swapBytes ? { swap: { capacity: machine.swapBytes } } : {}),
       systemUUID: machine.systemUuid,
     };
   }

@@ -11,7 +11,7 @@ import { STOPPED_WITH_NODE } from '../../api/problems/exit-code.js';
 import { PODS } from '../../api/resource.js';
 import type { Pod, PodStatus } from '../../api/types/core-v1.js';
 import { SLEEPING } from '../../api/skein/sleep.js';
-import { servesFeature, type Client } from '../../client/client.js';
+import type { Client } from '../../client/client.js';
 import type { EventType } from '../../client/event-recorder.js';
 import type { Prober } from '../probes/prober.js';
 import type { Container, Runtime } from '../runtime/runtime.js';
@@ -162,7 +162,6 @@ export class PodWorker {
         features: runtime.features(),
         actuatedOf: (container: Container) => resizer.actuatedOf(state, container),
         isResizing: resizer.isInProgress(state, resizes),
-        servesNewFields: servesFeature(this.deps.client, 'PodObservedGenerationTracking'),
       };
       const status = withDetails(basic, details, isOwnCondition);
       this.statuses.report(state, this.deps.devices?.withHealth(pod, status) ?? status);

@@ -29,8 +29,6 @@ export interface DetailInput {
   readonly resize: Pick<ResizeState, 'pending' | 'error'>;
   readonly isResizing: boolean;
   readonly restarts: Pick<Restarts, 'round' | 'restartingAll'>;
-  /** The API keeps the fields of Kubernetes 1.36. */
-  readonly servesNewFields: boolean;
 }
 
 /** The kubelet's conditions that a pod has only at times. */
@@ -46,7 +44,7 @@ export function withDetails(
   input: DetailInput,
   own: (condition: PodCondition) => boolean,
 ): PodStatus {
-  const { pod, observed, servesNewFields } = input;
+  const { pod, observed } = input;
   // The status of an ended pod is kept when its containers are gone.
   if (isTerminalPhase(status.phase) && observed.containers.length === 0 && status === pod.status) return status;
   const specs = new Map(podContainers(pod).map(({ spec }) => [spec.name, spec]));
@@ -57,13 +55,13 @@ export function withDetails(
       detailed[list] = statuses.map((one) => ({ ...one, ...containerDetails(input, specs.get(one.name), one) }));
   }
   const { generation } = pod.metadata;
-  const seen = servesNewFields && generation ? { observedGeneration: generation } : {};
+  const seen = generation ? { observedGeneration: generation } : {};
   const conditions = [...passingConditions(input, status), ...(status.conditions ?? [])];
   return {
     ...detailed,
     ...seen,
     ...(conditions.length > 0 ? { conditions: conditions.map((one) => (own(one) ? { ...one, ...seen } : one)) } : {}),
-    ...(servesNewFields && status.containerStatuses ? podResources(input) : {}),
+    ...(status.containerStatuses ? podResources(input) : {}),
   };
 }
 

@@ -1,6 +1,6 @@
 /**
  * What depends on a pod's node: upstream's PodTopologyLabels, PodResizeValidator and NodeDeclaredFeatureValidator. Also
- * keeps pods off nodes of earlier releases, which would ignore fields instead of refusing the pod.
+ * keeps pods off nodes with an old upstream kubelet, which would ignore fields instead of refusing the pod.
  */
 import { forbidden } from '../../api/errors.js';
 import { declares, isOldNode, missingFeature, neededFeatures } from '../../api/skein/node-features.js';
@@ -48,7 +48,7 @@ function resizeProblem(pod: Pod, old: Pod, { metadata, status }: Node): string |
 
 function placementProblem(pod: Pod | undefined, { metadata, status }: Node): string | undefined {
   const missing = isOldNode(status) ? missingFeature(neededFeatures(pod?.spec), status) : undefined;
-  return missing && `node "${metadata.name}" runs an earlier release, which does not support ${missing.field}`;
+  return missing && `node "${metadata.name}" runs an older kubelet, which does not support ${missing.field}`;
 }
 
 export const podNode: AdmissionPlugin = {

@@ -47,8 +47,6 @@ export interface JoinServerDeps {
   readonly isWorker?: (nodeName: string) => boolean;
   /** Why a build that knows these formats cannot work with the cluster; undefined when it can. */
   readonly unfit: (formats: VersionRange) => string | undefined;
-  /** The same check for a full peer whose build has that minor version of Kubernetes, or reports none. */
-  readonly outdated?: (kubernetes: number | undefined) => string | undefined;
   /** Where peers are found, this one first. */
   readonly peers: () => readonly PeerAddress[];
 }
@@ -118,8 +116,7 @@ async function check(deps: JoinServerDeps, request: JoinRequest, asWitness: bool
   if (taken) throw new JoinError('name-in-use', `the node name "${request.nodeName}" is in use by another live peer`);
   if (!asWitness && !request.knowsWorkers && deps.hasWorkers?.())
     throw new JoinError('bad-request', 'the cluster has workers, which this build does not know: upgrade it');
-  const unfit =
-    deps.unfit(request.formats ?? FIRST_FORMATS) ?? (asWitness ? undefined : deps.outdated?.(request.kubernetes));
+  const unfit = deps.unfit(request.formats ?? FIRST_FORMATS);
   if (unfit !== undefined) throw new JoinError('bad-request', unfit);
 }
 

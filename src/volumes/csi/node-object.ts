@@ -8,7 +8,7 @@ import { isAlreadyExists, isNotFound } from '../../api/errors.js';
 import { CSIDRIVERS, CSINODES, NODES } from '../../api/resource.js';
 import type { Node } from '../../api/types/core-v1.js';
 import type { CSINode, CSINodeDriver } from '../../api/types/storage-v1.js';
-import { servesFeature, type Client } from '../../client/client.js';
+import type { Client } from '../../client/client.js';
 import type { CsiDriver } from './driver-registry.js';
 
 const NODE_IDS = 'csi.volume.kubernetes.io/nodeid';
@@ -33,8 +33,7 @@ export async function publishDrivers(client: Client, nodeName: string, drivers: 
     const listed = (present.spec.drivers ?? []).map((one) => ({ ...one, topologyKeys: one.topologyKeys ?? [] }));
     if (sameJson(listed, wanted)) return;
     // The API allows only an entry's limit to change, so an entry that differs in other fields is removed first.
-    const fixed = (one: object) =>
-      servesFeature(client, 'MutableCSINodeAllocatableCount') ? { ...one, allocatable: {} } : one;
+    const fixed = (one: object) => ({ ...one, allocatable: {} });
     const kept = listed.filter((one) =>
       wanted.every((other) => other.name !== one.name || sameJson(fixed(other), fixed(one))),
     );

@@ -210,22 +210,4 @@ describe('MutatingAdmissionPolicy', function () {
       message: /field 'op' is 'string'/,
     });
   });
-
-  it('refuses newer CEL while a peer has an older build', async () => {
-    const policies =
-      cluster.registry.find('admissionregistration.k8s.io', 'v1', 'validatingadmissionpolicies') ?? assert.fail();
-    const create = (name: string, expression: string) =>
-      cluster.client.create<KubeObject>(policies, {
-        metadata: { name },
-        spec: { matchConstraints: rule('pods'), validations: [{ expression }] },
-      });
-    const stored = await create('stored', "isSemver('1.0.0')");
-    cluster.registry.serve(32);
-    await assert.rejects(create('new', '[?optional.none()] == []'), {
-      code: 403,
-      message: /every peer to be upgraded/,
-    });
-    await create('old', '[1] == [1]');
-    await cluster.client.update(policies, { ...stored, metadata: { ...stored.metadata, labels: { a: 'b' } } });
-  });
 });

@@ -86,13 +86,9 @@ describe('kinds that protect what refers to them', function () {
     const mirrored = (ip: string, name: string) =>
       until(`${ip} is ${name}'s`, async () => (await find(IPADDRESSES, ip))?.spec.parentRef.name === name);
 
-    it('appear for the default range and existing Services once every peer is upgraded', async () => {
-      cluster.registry.serve(32);
+    it('appear for the default range and existing Services', async () => {
       await service('old', '10.96.0.77');
       await controllers.start();
-      await clock.advance(30_000);
-      assert.equal(await find(SERVICECIDRS, 'kubernetes'), undefined);
-      cluster.registry.serve(36);
       await says('kubernetes', 'Ready');
       assert.deepEqual((await find(SERVICECIDRS, 'kubernetes'))?.spec, { cidrs: ['10.96.0.0/16'] });
       await mirrored('10.96.0.77', 'old');

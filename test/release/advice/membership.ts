@@ -63,7 +63,6 @@ export const membership: Suite = {
         restart(2),
       ),
       expect: {
-        FeatureIgnored: [/hostUsers of PodTemplate default\/isolated/, /install the new release/],
         WorkersUnrestricted: [/the build on h2/, /install the new release/],
       },
       fix: inTurn(install(2, 'new'), restart(2)),

@@ -88,9 +88,6 @@ function storageVersionHash({ view, group, version, kind, verbs }: ResourceInfo)
   return { storageVersionHash: digest.subarray(0, 8).toString('base64') };
 }
 
-const subresourcesOf = (registry: KindRegistry, info: ResourceInfo) =>
-  [...info.subresources].filter(([name]) => registry.isServed(info, name));
-
 function kindFields(info: ResourceInfo, sub: SubresourceInfo) {
   const same = sub.group === info.group && sub.version === info.version;
   return { ...(same ? {} : { group: sub.group, version: sub.version }), kind: sub.kind };
@@ -111,7 +108,7 @@ export function resourceList(registry: KindRegistry, group: string, version: str
       ...(info.categories.length ? { categories: info.categories } : {}),
       ...storageVersionHash(info),
     },
-    ...subresourcesOf(registry, info).map(([name, sub]) => ({
+    ...[...info.subresources].map(([name, sub]) => ({
       name: `${info.resource}/${name}`,
       singularName: '',
       namespaced: info.namespaced,
@@ -127,7 +124,7 @@ export function resourceList(registry: KindRegistry, group: string, version: str
   };
 }
 
-function aggregatedResource(registry: KindRegistry, info: ResourceInfo): AggregatedResource {
+function aggregatedResource(info: ResourceInfo): AggregatedResource {
   const { group, version, kind } = info;
   return {
     resource: info.resource,
@@ -139,7 +136,7 @@ function aggregatedResource(registry: KindRegistry, info: ResourceInfo): Aggrega
     ...(info.categories.length ? { categories: info.categories } : {}),
     ...(info.subresources.size
       ? {
-          subresources: subresourcesOf(registry, info).map(([name, sub]) => ({
+          subresources: [...info.subresources].map(([name, sub]) => ({
             subresource: name,
             responseKind: { group: sub.group, version: sub.version, kind: sub.kind },
             verbs: shownVerbs(sub.verbs),
@@ -159,7 +156,7 @@ export function aggregated(
   const entryOf = (group: string, name: string) => {
     const remote = shown.remote?.(group, name);
     if (remote) return { version: name, resources: remote.resources, freshness: remote.freshness };
-    const resources = sortedByName(registry.resources(group, name)).map((info) => aggregatedResource(registry, info));
+    const resources = sortedByName(registry.resources(group, name)).map(aggregatedResource);
     return { version: name, resources, freshness: 'Current' };
   };
   const items = shown

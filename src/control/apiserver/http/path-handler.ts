@@ -15,7 +15,7 @@ import { HealthSlis, type HealthCheck } from './health-slis.js';
 import { plainFormat } from './negotiation.js';
 import { sendBytes, sendJson, sendObject, sendText } from './response.js';
 import type { ApiRequest, ApiResponse } from './messages.js';
-import { VERSION, versionOf } from '../../../api/features/build-version.js';
+import { VERSION } from '../../../api/features/build-version.js';
 
 export { VERSION };
 
@@ -74,7 +74,7 @@ export class PathHandler {
       case '':
         return sendJson(request, response, 200, { paths: this.rootPaths() });
       case 'version':
-        return sendJson(request, response, 200, versionOf(this.deps.registry.features.minor));
+        return sendJson(request, response, 200, VERSION);
       case 'healthz':
       case 'livez':
       case 'readyz':

@@ -72,16 +72,13 @@ const PATCH_KINDS: Readonly<Record<string, PatchKind>> = {
 };
 
 /** Upstream's warnings for deprecated built-in kinds. */
-const DEPRECATED: Readonly<Record<string, string>> = { ComponentStatus: 'v1 ComponentStatus is deprecated in v1.19+' };
-/** Warnings that are omitted while the cluster serves an earlier release. */
-const DEPRECATED_SINCE_33: Readonly<Record<string, string>> = {
+const DEPRECATED: Readonly<Record<string, string>> = {
+  ComponentStatus: 'v1 ComponentStatus is deprecated in v1.19+',
   Endpoints: 'v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice',
 };
 
-const deprecationOf = ({ rules, group, kind, features }: ResourceInfo): string | undefined =>
-  group !== ''
-    ? rules?.deprecation
-    : (DEPRECATED[kind] ?? (features.minor >= 33 ? DEPRECATED_SINCE_33[kind] : undefined));
+const deprecationOf = ({ rules, group, kind }: ResourceInfo): string | undefined =>
+  group === '' ? DEPRECATED[kind] : rules?.deprecation;
 
 function fieldValidationOf(query: URLSearchParams): FieldValidation {
   const value = query.get('fieldValidation') ?? '';

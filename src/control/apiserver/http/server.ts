@@ -371,10 +371,8 @@ export class ApiServer implements Service {
     return this.deps.nodes;
   }
 
-  private kindOf({ group, version, resource, subresource }: ResourcePath) {
-    const { registry } = this.deps;
-    const info = registry.find(group, version, resource);
-    return info && registry.isServed(info, subresource) ? info : undefined;
+  private kindOf({ group, version, resource }: ResourcePath) {
+    return this.deps.registry.find(group, version, resource);
   }
 
   /** Another peer may just have received a new kind, so the lookup is retried once this peer is up to date. */

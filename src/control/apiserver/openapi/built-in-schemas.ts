@@ -1,7 +1,6 @@
-/** The schemas of the built-in kinds as they are published: those of the release that is served, with descriptions. */
+/** The schemas of the built-in kinds as they are published, with descriptions. */
 import { Descriptions, loadDescriptions } from '../../../api/schema/descriptions.js';
 import type { KindRegistry } from '../../../api/schema/registry.js';
-import { schemaAt } from '../../../api/schema/releases.js';
 import type { OpenApiSchema } from '../../../api/schema/schema.js';
 
 type Schemas = Readonly<Record<string, OpenApiSchema>>;
@@ -21,20 +20,18 @@ function withBareReferences(schema: OpenApiSchema): OpenApiSchema {
 
 /** The schemas are built on first use (about 60 ms) and cached (1 MB), for both OpenAPI v2 and v3. */
 export class BuiltInSchemas {
-  private kept: { readonly minor: number; readonly schemas: Schemas } | undefined;
+  private kept: Schemas | undefined;
 
   constructor(private readonly registry: KindRegistry) {}
 
   all(): Schemas {
-    const { minor } = this.registry.features;
-    if (this.kept?.minor !== minor) {
+    if (!this.kept) {
       const descriptions = new Descriptions(loadDescriptions());
-      const published = Object.entries(this.registry.compiler.schemas).flatMap(([name, newest]) => {
-        const schema = schemaAt(minor, name, newest);
-        return schema ? [[name, withBareReferences(descriptions.describe(name, schema))] as const] : [];
-      });
-      this.kept = { minor, schemas: Object.fromEntries(published) };
+      const published = Object.entries(this.registry.compiler.schemas).map(
+        ([name, schema]) => [name, withBareReferences(descriptions.describe(name, schema))] as const,
+      );
+      this.kept = Object.fromEntries(published);
     }
-    return this.kept.schemas;
+    return this.kept;
   }
 }

@@ -76,7 +76,7 @@ function pathsOf(registry: KindRegistry, info: ResourceInfo): DescribedPath[] {
   ];
   for (const [name, { verbs, ...of }] of info.subresources) {
     // A log is text, and connections are not described.
-    if (name === 'log' || !registry.isServed(info, name)) continue;
+    if (name === 'log') continue;
     const schema =
       of.kind === kind ? schemaName : (registry.kindInfo(of.group, of.version, of.kind)?.schema.name ?? '');
     paths.push({

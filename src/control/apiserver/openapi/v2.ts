@@ -2,7 +2,7 @@
 import type protobuf from 'protobufjs';
 import { stringifyJson } from '../../../base/json.js';
 import { v2Schema } from '../../../api/customresources/published-schema.js';
-import { gitVersionOf } from '../../../api/features/version.js';
+import { VERSION } from '../../../api/features/build-version.js';
 import { protobufLibrary } from '../../../api/protobuf/library.js';
 import type { KindRegistry } from '../../../api/schema/registry.js';
 import type { BuiltInSchemas } from './built-in-schemas.js';
@@ -48,10 +48,10 @@ function operationDocument({ info, kind, schemaName }: DescribedPath, operation:
 
 type Document = Record<'paths' | 'definitions', Record<string, unknown>>;
 
-const headOf = ({ features }: KindRegistry) => ({
+const HEAD = {
   swagger: '2.0',
-  info: { title: 'skein', version: gitVersionOf(features.minor) },
-});
+  info: { title: 'skein', version: VERSION.gitVersion },
+};
 
 function buildDocument(all: readonly DescribedPath[], schemas: Readonly<Record<string, object>>): Document {
   const paths: Record<string, unknown> = {};
@@ -162,11 +162,11 @@ const entriesText = (record: object) => stringifyJson(record).slice(1, -1);
 const joinTexts = (parts: readonly string[]) => parts.filter((part) => part !== '').join(',');
 
 /**
- * Both forms are built on first use (about 100 ms) and cached. The part for built-in kinds changes only with the
- * release; the part for custom resources is rebuilt when their kinds have changed.
+ * Both forms are built on first use (about 100 ms) and cached. The part for custom resources is rebuilt when
+ * their kinds have changed.
  */
 export class OpenApiV2 {
-  private builtIn: { readonly minor: number; readonly document: Document } | undefined;
+  private builtIn: Document | undefined;
   private builtInProtobuf: Buffer | undefined;
   private custom: { readonly generation: number; readonly document: Document } | undefined;
   private readonly answers = new Map<'json' | 'protobuf', { readonly generation: number; readonly bytes: Buffer }>();
@@ -181,14 +181,14 @@ export class OpenApiV2 {
       const [fixed, custom] = [this.builtInDocument(), this.customDocument()];
       const paths = joinTexts([entriesText(fixed.paths), entriesText(custom.paths)]);
       const definitions = joinTexts([entriesText(fixed.definitions), entriesText(custom.definitions)]);
-      return Buffer.from(`{${entriesText(headOf(this.registry))},"paths":{${paths}},"definitions":{${definitions}}}`);
+      return Buffer.from(`{${entriesText(HEAD)},"paths":{${paths}},"definitions":{${definitions}}}`);
     });
   }
 
   protobuf(): Buffer {
     return this.answer('protobuf', () => {
       const document = this.builtInDocument();
-      this.builtInProtobuf ??= encodeDocument(document, headOf(this.registry));
+      this.builtInProtobuf ??= encodeDocument(document, HEAD);
       return Buffer.concat([this.builtInProtobuf, encodeDocument(this.customDocument(), {})]);
     });
   }
@@ -205,13 +205,8 @@ export class OpenApiV2 {
 
   private builtInDocument(): Document {
     const { registry } = this;
-    const { minor } = registry.features;
-    if (this.builtIn?.minor !== minor) {
-      const infos = registry.all().filter((info) => !info.custom && registry.isServed(info));
-      this.builtIn = { minor, document: buildDocument(describedPaths(registry, infos), this.builtInSchemas.all()) };
-      this.builtInProtobuf = undefined;
-    }
-    return this.builtIn.document;
+    const infos = () => registry.all().filter(({ custom }) => !custom);
+    return (this.builtIn ??= buildDocument(describedPaths(registry, infos()), this.builtInSchemas.all()));
   }
 
   private customDocument(): Document {

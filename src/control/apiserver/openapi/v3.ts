@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { stringifyJson } from '../../../base/json.js';
 import { PageNotFound } from '../../../api/errors.js';
-import { gitVersionOf } from '../../../api/features/version.js';
+import { VERSION } from '../../../api/features/build-version.js';
 import type { KindRegistry } from '../../../api/schema/registry.js';
 import type { ShownGroups } from '../discovery/discovery.js';
 import type { BuiltInSchemas } from './built-in-schemas.js';
@@ -147,7 +147,7 @@ export class OpenApiV3 {
       ...all.flatMap(({ schemaName, operations }) => [schemaName, ...operations.map(({ response }) => response)]),
       ...['Patch', 'DeleteOptions', 'Status', 'WatchEvent', 'APIResourceList'].map((name) => `${META}.${name}`),
     ]);
-    const info = { title: 'skein', version: gitVersionOf(this.registry.features.minor) };
+    const info = { title: 'skein', version: VERSION.gitVersion };
     return { openapi: '3.0.0', info, paths, components: { schemas } };
   }
 }

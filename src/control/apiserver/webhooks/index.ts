@@ -9,7 +9,6 @@ import type { KindRegistry } from '../../../api/schema/registry.js';
 import { apiVersionOf } from '../../../api/resource.js';
 import type { AdmissionAttributes, AdmissionChain, AdmissionPlugin } from '../../../security/admission/admission.js';
 import { expressionValidation } from '../../../security/admission/policy/expression-validation.js';
-import { newerValues } from '../../../security/admission/newer-values.js';
 import { mutatingAdmissionPolicy } from '../../../security/admission/policy/mutating-admission-policy.js';
 import type { PolicyDeps } from '../../../security/admission/policy/subject.js';
 import { validatingAdmissionPolicy } from '../../../security/admission/policy/validating-admission-policy.js';
@@ -103,7 +102,6 @@ function judgeUnwritten(
 /** The plugins that evaluate expressions: policies, and the check that expressions compile. */
 export const createPolicyPlugins = (registry: KindRegistry, authorizer: () => Authorizer): AdmissionPlugin[] => [
   expressionValidation,
-  newerValues(registry.features),
   mutatingAdmissionPolicy({ ...policyDeps(registry, authorizer), ...mutatedObjects(registry) }),
   validatingAdmissionPolicy(policyDeps(registry, authorizer)),
 ];

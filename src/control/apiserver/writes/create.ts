@@ -7,7 +7,6 @@ import type { KubeObject } from '../../../api/object.js';
 import { warningsFor } from '../../../api/warnings/warnings.js';
 import { applyDefaults } from '../../../api/defaults/defaults.js';
 import { deriveFields } from '../../../api/strategy/derived-fields.js';
-import { heldBackWarnings } from '../../../api/strategy/disabled-fields.js';
 import { generatedName, prepareForCreate } from '../../../api/strategy/strategy.js';
 import { validateCreate } from '../../../api/validation/validate.js';
 import { beforeValidation } from './before-validation.js';
@@ -59,7 +58,6 @@ export function storeNew(context: WriteContext, sent: KubeObject, managers?: Man
   // These fields are removed before field ownership is assigned.
   delete sent.metadata.deletionTimestamp;
   delete sent.metadata.deletionGracePeriodSeconds;
-  context.warnings.push(...heldBackWarnings(info, sent));
   applyDefaults(info, sent);
   context.warnings.push(...dropRepeatedOwners(sent));
   const owners = managers ?? managersOfNew(context, sent);

@@ -4,7 +4,6 @@
  * injected randomness; failures are replies, so a throw is a bug.
  */
 import { ApiError, methodNotAllowed, notFoundPath } from '../../../api/errors.js';
-import type { KindRegistry, ResourceInfo } from '../../../api/schema/registry.js';
 import type { WriteExecutor, WriteReply, WriteTransaction } from '../../../store/object-store.js';
 import { answeredConversion } from '../customresources/remote-transaction.js';
 import { announceCustom, resolveKind, transactionFor } from '../customresources/resolution.js';
@@ -47,10 +46,6 @@ function run(context: WriteContext): Outcome {
   }
 }
 
-/** What a later release left behind may be finished and deleted, but nothing is added to it. */
-const isHeldBack = (registry: KindRegistry, info: ResourceInfo, { verb, subresource }: WriteRequest) =>
-  registry.isServed(info) ? !registry.isServed(info, subresource) : verb === 'create';
-
 /** Adds nothing for writes that were not sent to a webhook. */
 function staged(deps: ExecutorDeps, { admitted }: WriteRequest): ExecutorDeps {
   if (admitted === undefined && deps.onAdmitted === undefined) return deps;
@@ -65,7 +60,7 @@ export function createWriteExecutor(deps: ExecutorDeps): WriteExecutor {
     let annotations: Record<string, string> | undefined;
     try {
       const info = resolveKind(deps.registry, transaction, request.group, request.version, request.resource);
-      if (info === undefined || isHeldBack(deps.registry, info, request)) throw notFoundPath();
+      if (info === undefined) throw notFoundPath();
       const context: WriteContext = {
         deps: staged(deps, request),
         transaction: transactionFor(info, transaction, request),

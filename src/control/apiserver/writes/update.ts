@@ -27,7 +27,6 @@ import { applyJsonPatch } from '../../../api/patch/json.js';
 import { applyMergePatch } from '../../../api/patch/merge.js';
 import { applyStrategicMergePatch } from '../../../api/patch/strategic.js';
 import { deriveFields } from '../../../api/strategy/derived-fields.js';
-import { heldBackWarnings } from '../../../api/strategy/disabled-fields.js';
 import { withoutReallocated } from '../../../api/strategy/reallocation.js';
 import { fromScale, toScale } from '../../../api/strategy/scale.js';
 import { countGeneration, prepareForUpdate } from '../../../api/strategy/strategy.js';
@@ -124,7 +123,6 @@ function replace(context: WriteContext, next: KubeObject, present: KubeObject, a
   checkPreconditions(context, next, present);
   // A Scale has become the whole object by now.
   const through = request.subresource === 'scale' ? '' : request.subresource;
-  if (request.subresource === '') context.warnings.push(...heldBackWarnings(info, next, present));
   if (request.subresource !== 'scale') applyDefaults(info, next);
   context.warnings.push(...dropRepeatedOwners(next));
   const agreed = agreedObject(request, next);

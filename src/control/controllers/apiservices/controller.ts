@@ -5,7 +5,6 @@
 import type { Service } from '../../../base/lifecycle.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { asDefinition, DEFINITIONS, isTerminating } from '../../../api/customresources/status.js';
-import { NEWEST_MINOR } from '../../../api/features/gates.js';
 import type { KubeObject } from '../../../api/object.js';
 import { APISERVICES } from '../../../api/resource.js';
 import type { CustomResourceDefinition } from '../../../api/types/apiextensions-v1.js';
@@ -14,7 +13,6 @@ import type { SharedDeps } from '../deps.js';
 import { planApiServices, type GroupVersion } from './plan.js';
 
 const KEY = 'all';
-const UPGRADE_POLL_MS = 10_000;
 
 function servedBy(definition: CustomResourceDefinition): GroupVersion[] {
   if (isTerminating(definition)) return [];
@@ -34,15 +32,13 @@ export function apiServicesController(deps: SharedDeps, builtIn: () => readonly 
   services.addHandler({ onDelete: wake });
   definitions.addHandler({ onUpsert: wake, onDelete: wake });
 
-  async function reconcile(): Promise<{ readonly requeueAfterMs?: number }> {
+  async function reconcile(): Promise<void> {
     const custom = definitions.list().flatMap((object) => servedBy(asDefinition(object)));
     const { create, remove } = planApiServices(builtIn(), custom, services.list());
     for (const service of create) {
       await unless(isAlreadyExists, client.create(APISERVICES, service));
     }
     for (const name of remove) await unless(isNotFound, client.delete(APISERVICES, '', name));
-    // No event signals that the last peer was upgraded and more groups are served.
-    return (client.features?.minor ?? NEWEST_MINOR) < NEWEST_MINOR ? { requeueAfterMs: UPGRADE_POLL_MS } : {};
   }
   return controller;
 }

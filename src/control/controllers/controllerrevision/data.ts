@@ -3,7 +3,6 @@
  * since tools compare those bytes with what they make of the owner. Go writes maps with sorted keys, and some fields
  * though they are empty.
  */
-import { NEWEST_MINOR } from '../../../api/features/gates.js';
 import type {
   Container,
   EphemeralContainer,
@@ -42,11 +41,7 @@ type Downward = NonNullable<Volume['downwardAPI']>;
 const downward = <T extends Pick<Downward, 'items'>>(given: T): T =>
   given.items ? { ...given, items: given.items.map(withDivisor) } : given;
 
-/** From Kubernetes 1.34 on, Go leaves out an unset creation time instead of writing `null`. */
-const OMITS_CREATION_TIME = 34;
-const unsetTime = (minor: number) => (minor < OMITS_CREATION_TIME ? { creationTimestamp: null } : {});
-
-function volume(given: Volume, minor: number): Volume {
+function volume(given: Volume): Volume {
   const { downwardAPI, projected, ephemeral } = given;
   const made = { ...given };
   if (downwardAPI) made.downwardAPI = downward(downwardAPI);
@@ -58,7 +53,7 @@ function volume(given: Volume, minor: number): Volume {
   }
   const claim = ephemeral?.volumeClaimTemplate;
   if (claim) {
-    const metadata = { ...unsetTime(minor), ...claim.metadata } as NonNullable<typeof claim.metadata>;
+    const metadata = { ...claim.metadata };
     made.ephemeral = {
       ...ephemeral,
       volumeClaimTemplate: { ...claim, metadata, spec: { resources: {}, ...claim.spec } },
@@ -68,19 +63,18 @@ function volume(given: Volume, minor: number): Volume {
 }
 
 /** A template with all that Go writes. */
-function asGoWrites({ metadata, spec }: PodTemplateSpec, minor: number): Fields {
+function asGoWrites({ metadata, spec }: PodTemplateSpec): Fields {
   return {
-    metadata: { ...unsetTime(minor), ...metadata },
+    metadata: { ...metadata },
     spec: {
       ...spec,
       ...(spec?.containers ? { containers: spec.containers.map(container) } : {}),
       ...(spec?.initContainers ? { initContainers: spec.initContainers.map(container) } : {}),
       ...(spec?.ephemeralContainers ? { ephemeralContainers: spec.ephemeralContainers.map(container) } : {}),
-      ...(spec?.volumes ? { volumes: spec.volumes.map((one) => volume(one, minor)) } : {}),
+      ...(spec?.volumes ? { volumes: spec.volumes.map(volume) } : {}),
     },
   };
 }
 
-/** @param minor the Kubernetes release that the cluster serves. */
-export const dataOf = (template: PodTemplateSpec = {}, minor = NEWEST_MINOR): RevisionData =>
-  sorted({ spec: { template: { ...asGoWrites(template, minor), $patch: 'replace' } } }) as RevisionData;
+export const dataOf = (template: PodTemplateSpec = {}): RevisionData =>
+  sorted({ spec: { template: { ...asGoWrites(template), $patch: 'replace' } } }) as RevisionData;

@@ -148,9 +148,7 @@ export class RevisionHistory {
             ...(annotations ? { annotations: { ...annotations } } : {}),
             ownerReferences: [controllerRef(this.kind.resource, owner)],
           },
-          data: dataOf(template, this.deps.client.features?.minor) as unknown as NonNullable<
-            ControllerRevision['data']
-          >,
+          data: dataOf(template) as unknown as NonNullable<ControllerRevision['data']>,
           revision: number,
         });
         this.written.wrote(keyOf(owner), update);

@@ -5,7 +5,6 @@ import { zoneOf } from '../../../api/topology.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';
 import { sleepLabels } from '../../../api/skein/sleep.js';
-import { servesFeature } from '../../../client/client.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { hasSelector } from '../endpoints/service-pods.js';
@@ -85,8 +84,7 @@ export function endpointSliceController(deps: SharedDeps, options: EndpointSlice
     if (!seen.allSeen(key)) return { requeueAfterMs: 1_000 };
     const behind = withLabels(pods, namespace, service.spec?.selector ?? {});
     waker.publishing(key, behind);
-    const hasNodeHints = servesFeature(deps.client, 'PreferSameTrafficDistribution');
-    const topology = { node: (one: string) => nodes.get('', one), nodes: () => nodes.list(), hasNodeHints };
+    const topology = { node: (one: string) => nodes.get('', one), nodes: () => nodes.list() };
     const metadata = sliceMetadata(service);
     const plan = planSlices({
       groups: groupsOf(service, behind).map((group) => withTopology(service, group, topology)),
@@ -96,7 +94,6 @@ export function endpointSliceController(deps: SharedDeps, options: EndpointSlice
       placeholders: familiesOf(service),
     });
     await executeSlices(deps.client, key, withTriggerTime(plan, triggers.of(key, service, behind)), seen);
-    if (!hasNodeHints && service.spec?.trafficDistribution === 'PreferSameNode') return { requeueAfterMs: 60_000 };
   }
   return controller;
 }

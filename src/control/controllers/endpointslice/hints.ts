@@ -12,8 +12,6 @@ import type { EndpointGroup } from './plan.js';
 export interface Topology {
   node(name: string): Node | undefined;
   nodes(): readonly Node[];
-  /** False while a peer has a build that would drop hints for nodes. */
-  readonly hasNodeHints: boolean;
 }
 
 /** The fraction of its share by which an endpoint may be overloaded before hints are dropped (KEP-2433). */
@@ -41,7 +39,7 @@ export function withTopology(service: Service, group: EndpointGroup, topology: T
   const preference = service.spec?.trafficDistribution;
   if (isTopologyAuto(service)) return { ...group, endpoints: byCapacity(endpoints, topology.nodes()) };
   if (!['PreferClose', 'PreferSameZone', 'PreferSameNode'].includes(preference ?? '')) return { ...group, endpoints };
-  const byNode = preference === 'PreferSameNode' && topology.hasNodeHints;
+  const byNode = preference === 'PreferSameNode';
   const hinted = endpoints.map((endpoint) => {
     const { zone, nodeName } = endpoint;
     const hints = {

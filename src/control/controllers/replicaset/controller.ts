@@ -12,7 +12,6 @@ import { PODS, REPLICASETS, REPLICATION_CONTROLLERS, type ResourceRef } from '..
 import { labelMatcher } from '../../../api/selectors/label.js';
 import type { ReplicaSet, ReplicaSetStatus } from '../../../api/types/apps-v1.js';
 import type { Pod } from '../../../api/types/core-v1.js';
-import { servesFeature } from '../../../client/client.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { Informer } from '../../../client/informer.js';
 import { claim, controllerRef } from '../claim.js';
@@ -196,7 +195,7 @@ class ReplicaSetReconciler {
     // The status leaves out the extra pod of a move, which would look like a rollout to Deployments and autoscalers.
     const counted = move ? pods.filter((pod) => pod !== move.spare) : pods;
     const { status, requeueAfterMs } = planStatus(replicaSet, counted, failure, nowMs);
-    if (this.kind === REPLICA_SET && servesFeature(this.deps.client, 'DeploymentReplicaSetTerminatingReplicas')) {
+    if (this.kind === REPLICA_SET) {
       status.terminatingReplicas = this.pods
         .byIndex(BY_CONTROLLER, replicaSet.metadata.uid)
         .filter(isPodTerminating).length;

@@ -10,16 +10,12 @@ import { IPADDRESSES, SERVICES } from '../../../api/resource.js';
 import { isMirror, MIRROR_LABELS } from '../../../api/service-cidrs.js';
 import type { Service } from '../../../api/types/core-v1.js';
 import type { IPAddress } from '../../../api/types/networking-v1.js';
-import { servesFeature } from '../../../client/client.js';
-import { Controller, type ReconcileResult } from '../../../client/controller.js';
+import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { isElder } from '../serviceallocation/claims.js';
 
 /** Mirrors wait this long, which keeps their writes out of the way of a new Service's endpoints. */
 const DELAY_MS = 500;
-/** Nothing announces that the last older peer is gone. */
-export const FEATURE_POLL_MS = 10_000;
-const ALL = 'all';
 
 export const clusterIpsOf = ({ spec }: Service): IpAddress[] =>
   (spec?.clusterIPs ?? [spec?.clusterIP]).flatMap((ip) => parseAddress(ip) ?? []);
@@ -58,13 +54,7 @@ export function ipAddressController(deps: SharedDeps): Controller {
     return found.toSorted((a, b) => (isElder(a, b) ? -1 : 1))[0];
   }
 
-  async function reconcile(ip: string): Promise<ReconcileResult | void> {
-    if (!servesFeature(client, 'MultiCIDRServiceAllocator')) return controller.queue.addAfter(ALL, FEATURE_POLL_MS);
-    if (ip === ALL) {
-      for (const held of holders.keys()) controller.queue.add(held);
-      for (const address of addresses.list()) wakeAddress(address);
-      return;
-    }
+  async function reconcile(ip: string): Promise<void> {
     const [holder, present] = [holderOf(ip), addresses.get('', ip)];
     try {
       if (present === undefined) {

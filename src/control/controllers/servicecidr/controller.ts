@@ -11,10 +11,9 @@ import { CONFIGMAPS, SERVICECIDRS, SERVICES } from '../../../api/resource.js';
 import { isAllocatable, networksOf } from '../../../api/service-cidrs.js';
 import type { Service } from '../../../api/types/core-v1.js';
 import type { ServiceCIDR } from '../../../api/types/networking-v1.js';
-import { servesFeature } from '../../../client/client.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
-import { clusterIpsOf, FEATURE_POLL_MS } from './addresses.js';
+import { clusterIpsOf } from './addresses.js';
 
 export interface ServiceCidrOptions {
   readonly serviceCidr: string;
@@ -80,7 +79,6 @@ export function serviceCidrController(deps: SharedDeps, options: ServiceCidrOpti
   });
 
   async function reconcile(name: string): Promise<ReconcileResult | void> {
-    if (!servesFeature(client, 'MultiCIDRServiceAllocator')) return { requeueAfterMs: FEATURE_POLL_MS };
     if (name === ORPHANS) {
       return reportOrphans(deps, services.list(), [...ownNetworks(), ...ranges.list().flatMap(networksOf)]);
     }

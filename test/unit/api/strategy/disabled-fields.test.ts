@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict';
-import { FEATURE_GATES } from '../../../../src/api/features/gates.js';
+import { DISABLED_GATES } from '../../../../src/api/features/gates.js';
 import type { KubeObject } from '../../../../src/api/object.js';
 import { KindRegistry } from '../../../../src/api/schema/registry.js';
 import { dropDisabledFields } from '../../../../src/api/strategy/disabled-fields.js';
 import { prepareForCreate, prepareForUpdate } from '../../../../src/api/strategy/strategy.js';
 
 const registry = KindRegistry.load();
-registry.serve(32);
 const infoOf = (group: string, kind: string) => {
   const info = registry.byKind(group, 'v1', kind);
   assert.ok(info);
@@ -39,14 +38,13 @@ const later = {
   ],
 };
 const now = {
-  securityContext: { runAsUser: 1 },
-  containers: [{ name: 'a', resources: { limits: { cpu: '1' } }, securityContext: { procMount: 'Default' } }],
-  volumes: [{ name: 'all', projected: { sources: [{}, { secret: { name: 's' } }] } }],
+  ...later,
+  volumes: [later.volumes[0], { name: 'all', projected: { sources: [{}, { secret: { name: 's' } }] } }],
 };
 
 describe('feature gates', () => {
   it('name fields that exist', () => {
-    for (const name of Object.values(FEATURE_GATES).flatMap(({ fields }): readonly string[] => fields)) {
+    for (const name of Object.values(DISABLED_GATES).flat()) {
       const dot = name.lastIndexOf('.');
       assert.ok(registry.compiler.schemas[`io.k8s.api.${name.slice(0, dot)}`]?.properties?.[name.slice(dot + 1)], name);
     }
@@ -57,11 +55,11 @@ describe('feature gates', () => {
     assert.ok(info);
     const pod = object({ ...later, schedulingGroup: { podGroupName: 'g' } });
     dropDisabledFields(info, pod);
-    assert.deepEqual(pod.spec, { ...later, volumes: [later.volumes[0], ...now.volumes] });
+    assert.deepEqual(pod.spec, now);
   });
 });
 
-describe('fields of features that are off in 1.32', () => {
+describe('fields of features that are off', () => {
   it('are dropped from pods and from templates', () => {
     assert.deepEqual(created('', 'Pod', later), now);
     const job = created('batch', 'CronJob', { jobTemplate: { spec: { template: { spec: later } } } });
@@ -70,15 +68,24 @@ describe('fields of features that are off in 1.32', () => {
 
   it('stay in objects that have them', () => {
     assert.deepEqual(updated('', 'Pod', later, later), later);
-    const { hostUsers } = later;
-    assert.deepEqual(updated('', 'Pod', later, { containers: [], hostUsers }), { ...now, hostUsers });
+    const schedulingGroup = { podGroupName: 'g' };
+    assert.deepEqual(updated('', 'Pod', { ...later, schedulingGroup }, { containers: [], schedulingGroup }), {
+      ...now,
+      schedulingGroup,
+    });
   });
 
   it('are dropped from other kinds', () => {
     const strategy = (rollingUpdate: object) => ({ updateStrategy: { rollingUpdate }, template: { spec: now } });
     const set = strategy({ partition: 0, maxUnavailable: 2 });
     assert.deepEqual(created('apps', 'StatefulSet', set), strategy({ partition: 0 }));
-    assert.deepEqual(created('', 'PersistentVolumeClaim', { volumeAttributesClassName: 'fast' }), {});
+  });
+
+  it('are dropped from a status even where it had them', () => {
+    const pod = () => ({ ...object({}), status: { phase: 'Running', nodeAllocatableResourceClaimStatuses: [{}] } });
+    const next = pod();
+    dropDisabledFields(infoOf('', 'Pod'), next, pod());
+    assert.deepEqual(next.status, { phase: 'Running' });
   });
 });
 

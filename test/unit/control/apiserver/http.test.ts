@@ -6,7 +6,7 @@ import { freePort } from '../../../support/ports.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { seededRandom } from '../../../../src/base/random.js';
-import { CONFIGMAPS, DEVICECLASSES, NAMESPACES, NODES, PODS } from '../../../../src/api/resource.js';
+import { CONFIGMAPS, NAMESPACES, NODES, PODS } from '../../../../src/api/resource.js';
 import type { KubeObject } from '../../../../src/api/object.js';
 import { ApiServer } from '../../../../src/control/apiserver/http/server.js';
 import { NodeProxy } from '../../../../src/control/apiserver/proxy/node-proxy.js';
@@ -65,7 +65,7 @@ describe('the HTTP surface', () => {
     assert.notEqual((await fetch(`${url}/api/v1/namespaces/default/pods/p/proxy/x?timeout=5`)).status, 400);
   });
 
-  it('serves what is new in 1.36 only while the cluster is at that release', async () => {
+  it('serves what is new in 1.36', async () => {
     await start();
     const pod = { metadata: { name: 'p' }, spec: { hostUsers: false, containers: [{ name: 'c', image: 'i' }] } };
     const seen = async () => {
@@ -89,15 +89,6 @@ describe('the HTTP surface', () => {
         created.headers.get('warning'),
       ];
     };
-    const warning = '299 - "template.spec.hostUsers: ignored until every peer is upgraded to Kubernetes 1.36"';
-    try {
-      registry.serve(32);
-      assert.deepEqual(await seen(), ['32', [false], warning]);
-      assert.deepEqual((await parts.client.list(DEVICECLASSES)).items, []);
-      await assert.rejects(parts.client.create<KubeObject>(DEVICECLASSES, { metadata: { name: 'a' } }), { code: 404 });
-    } finally {
-      registry.serve(36);
-    }
     assert.deepEqual(await seen(), ['36', [true], null]);
   });
 

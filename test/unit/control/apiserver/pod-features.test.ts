@@ -152,8 +152,8 @@ describe('pods of Kubernetes 1.36 in the API', () => {
     it('are refused if its release would ignore a setting', async () => {
       await createNode(nodeInfo('v1.32.3+skein'));
       await create({ hostUsers: false });
-      await assert.rejects(bind(), /earlier release, which does not support hostUsers: false/);
-      await assert.rejects(create({ nodeName: 'a', hostUsers: false }, { name: 'q' }), /earlier release/);
+      await assert.rejects(bind(), /older kubelet, which does not support hostUsers: false/);
+      await assert.rejects(create({ nodeName: 'a', hostUsers: false }, { name: 'q' }), /older kubelet/);
     });
   });
 

@@ -5,7 +5,7 @@ import { CONTROLLERREVISIONS, DAEMONSETS, NODES, PODS, STATEFULSETS } from '../.
 import type { ControllerRevision } from '../../../../../src/api/types/apps-v1.js';
 import type { PodTemplateSpec } from '../../../../../src/api/types/core-v1.js';
 import { normal } from '../../../../../src/control/controllers/template-meaning.js';
-import { dataOf } from '../../../../../src/control/controllers/controllerrevision/data.js';
+import { dataOf, type RevisionData } from '../../../../../src/control/controllers/controllerrevision/data.js';
 import { daemonSetController } from '../../../../../src/control/controllers/daemonset/controller.js';
 import { statefulSetController } from '../../../../../src/control/controllers/statefulset/controller.js';
 import { harness, runPod, template, type Harness } from '../harness.js';
@@ -35,30 +35,33 @@ const rich: PodTemplateSpec = {
   },
 };
 
+/** As Go wrote it before Kubernetes 1.34. */
+const withNullTime = ({ spec }: RevisionData) => ({
+  spec: { template: { ...spec.template, metadata: { creationTimestamp: null, ...spec.template.metadata } } },
+});
+
 const EARLIER_FORMS = [
   [
     'they have the template as it was and the directive last',
     { spec: { template: { ...template(), $patch: 'replace' } } },
   ],
-  ['they have a null creation time', dataOf(template(), 32)],
+  ['they have a null creation time', withNullTime(dataOf(template()))],
 ] as const;
 
 describe('revisions of templates', () => {
   it('hold the bytes that Go writes', () => {
     assert.equal(
-      JSON.stringify(dataOf(rich, 32)),
-      '{"spec":{"template":{"$patch":"replace","metadata":{"creationTimestamp":null,"labels":{"app":"web"}},"spec":{' +
+      JSON.stringify(dataOf(rich)),
+      '{"spec":{"template":{"$patch":"replace","metadata":{"labels":{"app":"web"}},"spec":{' +
         '"containers":[{"env":[{"name":"CPU","valueFrom":{"resourceFieldRef":{"divisor":"0","resource":"limits.cpu"}}},' +
         '{"name":"A","value":"b"}],"image":"app:1","name":"app","resources":{}}],"volumes":[{"ephemeral":{' +
-        '"volumeClaimTemplate":{"metadata":{"creationTimestamp":null},"spec":{"accessModes":["ReadWriteOnce"],"resources":{}}}},' +
+        '"volumeClaimTemplate":{"metadata":{},"spec":{"accessModes":["ReadWriteOnce"],"resources":{}}}},' +
         '"name":"work"},{"name":"all","projected":{"defaultMode":420,"sources":null}}]}}}}',
     );
   });
 
-  it('leave out the creation time from Kubernetes 1.34 on, and keep their hash', () => {
-    const before = JSON.stringify(dataOf(rich, 33));
-    assert.equal(JSON.stringify(dataOf(rich, 34)), before.replaceAll(/"creationTimestamp":null,?/g, ''));
-    assert.deepEqual(normal(dataOf(rich)), normal(dataOf(rich, 32)));
+  it('have the same hash with a null creation time', () => {
+    assert.deepEqual(normal(dataOf(rich)), normal(withNullTime(dataOf(rich))));
   });
 
   for (const { kind, resource, start } of KINDS) {
