@@ -21,7 +21,7 @@ import { DEFINITIONS as INVENTORY_DEFINITIONS } from '../src/features/federation
 import { PROTECTION_DEFINITION } from '../src/features/federation/protection/definition.js';
 import { linkRoutes } from '../src/features/federation/routes.js';
 import { DEFINITIONS as SERVICE_DEFINITIONS } from '../src/features/federation/services/resources.js';
-import { projectDataRoutes } from '../src/features/points/feature.js';
+import { projectDataRoutes } from '../src/volumes/points/route/routes.js';
 import { buildRoutes } from '../src/features/builds/feature.js';
 import { registryRoutes } from '../src/features/registry/server/routes.js';
 import { rebootRoutes } from '../src/features/reboots/feature.js';

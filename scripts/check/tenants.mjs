@@ -24,7 +24,7 @@ const ALLOWED = {
 };
 
 export function tenantProblems(file, text) {
-  if (!file.startsWith('src/features/')) return [];
+  if (!['src/features/', 'src/volumes/points/route/'].some((folder) => file.startsWith(folder))) return [];
   const open = [...text.matchAll(READS)].filter(
     ([, seal, what]) => !seal && !OF_THE_CLUSTER.test(what) && !ONE_NAMESPACE.test(what),
   );

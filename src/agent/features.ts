@@ -12,7 +12,7 @@ import { createBuilds } from '../features/builds/feature.js';
 import { combineFeatures } from '../features/feature.js';
 import { createFederation } from '../features/federation/feature.js';
 import { apiAddresses } from '../cluster/joining/joins.js';
-import { createProjectData } from '../features/points/feature.js';
+import { projectDataRoutes } from '../volumes/points/route/routes.js';
 import { createReboots } from '../features/reboots/feature.js';
 import { createRebalancing } from '../features/rebalancing/feature.js';
 import { createRegistry } from '../features/registry/feature.js';
@@ -69,7 +69,8 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
   const { problems, ...noticed } = createPeerProblems(base, peer, warnings);
   const alerts = createAlerts({ ...base, replica, problems, fresh: () => reads.fresh(undefined), nodeName, clusterId });
   const builds = createBuilds(servers.calls, replica);
-  const upkeep = [shutdown, reboots, alerts, rebalancing, createProjectData({ ...base, client, calls: servers.calls })];
+  const points = { routes: projectDataRoutes({ ...base, client, calls: servers.calls }) };
+  const upkeep = [shutdown, reboots, alerts, rebalancing, points];
   const all = combineFeatures([rotation, workers, registry, builds, backups, projects, federation, ...upkeep, noticed]);
 
   return {

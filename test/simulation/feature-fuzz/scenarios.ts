@@ -26,7 +26,7 @@ import { backupControllers } from '../../../src/features/backups/controllers/con
 import { buildRoutes } from '../../../src/features/builds/feature.js';
 import { createNodeBuilds } from '../../../src/features/builds/node-feature.js';
 import { containersFor } from '../../../src/features/compose/containers.js';
-import { answer as answerAboutData } from '../../../src/features/points/actions.js';
+import { answer as answerAboutData } from '../../../src/volumes/points/route/actions.js';
 import { createRebalancing } from '../../../src/features/rebalancing/feature.js';
 import { SETTLE_MS } from '../../../src/features/rebalancing/nodes.js';
 import { Rebalancer } from '../../../src/features/rebalancing/rebalancer.js';

@@ -2,14 +2,13 @@
  * What a project's user may do with its data (ADR 84): points, rewinding, and the project's part of the trash. The
  * nodes' methods are for administrators, so a peer calls them after it has tied each volume to the namespace.
  */
-import { notFoundPath } from '../../api/errors.js';
-import { dns1123Label } from '../../api/names.js';
-import { PERSISTENTVOLUMECLAIMS } from '../../api/resource.js';
-import { DATA_ACTIONS, PROJECT_DATA_PATH, type DataAction } from '../../api/storage/points.js';
-import type { Target } from '../../control/apiserver/http/access.js';
-import { sendJson } from '../../control/apiserver/http/response.js';
-import type { Route, RouteCall } from '../../control/apiserver/http/routes.js';
-import type { Feature } from '../feature.js';
+import { notFoundPath } from '../../../api/errors.js';
+import { dns1123Label } from '../../../api/names.js';
+import { PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
+import { DATA_ACTIONS, PROJECT_DATA_PATH, type DataAction } from '../../../api/storage/points.js';
+import type { Target } from '../../../control/apiserver/http/access.js';
+import { sendJson } from '../../../control/apiserver/http/response.js';
+import type { Route, RouteCall } from '../../../control/apiserver/http/routes.js';
 import type { ProjectDataDeps } from './claims.js';
 
 const MAX_BODY_BYTES = 256 * 1024;
@@ -53,5 +52,3 @@ export function projectDataRoutes(deps: ProjectDataDeps): Route[] {
   const path = `${PROJECT_DATA_PATH}/*`;
   return [{ methods: ['POST'], path, access, body: { maxBytes: MAX_BODY_BYTES }, deadlineMs: 10 * 60_000, serve }];
 }
-
-export const createProjectData = (deps: ProjectDataDeps): Feature => ({ routes: projectDataRoutes(deps) });

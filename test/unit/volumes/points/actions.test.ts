@@ -4,8 +4,8 @@ import { NAMESPACES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '..
 import { ANNOTATION, COPIES, SKEIN_DRIVER } from '../../../../src/api/storage/claims.js';
 import { pointSource, POINTS, type DataAction } from '../../../../src/api/storage/points.js';
 import type { NodeCalls } from '../../../../src/client/node-calls/calls.js';
-import { answer } from '../../../../src/features/points/actions.js';
-import { projectDataRoutes } from '../../../../src/features/points/feature.js';
+import { answer } from '../../../../src/volumes/points/route/actions.js';
+import { projectDataRoutes } from '../../../../src/volumes/points/route/routes.js';
 import { harness } from '../../control/controllers/harness.js';
 
 describe("the data of a project's user", () => {

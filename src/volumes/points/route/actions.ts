@@ -1,18 +1,27 @@
 /** What each action of the route does. The caller has been authorized for it in the namespace. */
-import { ApiError, badRequest, forbidden, serviceUnavailable } from '../../api/errors.js';
-import { dns1123Label } from '../../api/names.js';
-import { flag, invalidField, listOf, matching, number, optional, record, text } from '../../api/node-calls/shapes.js';
-import type { Fields, ValuesOf } from '../../api/node-calls/shapes.js';
-import { PERSISTENTVOLUMECLAIMS } from '../../api/resource.js';
-import { PROJECT_LABEL } from '../../api/skein/compose-labels.js';
-import { ANNOTATION, annotationOf, requestOf } from '../../api/storage/claims.js';
-import { POINT_CAUSES, pointSource, type ClaimPoints, type DataAction } from '../../api/storage/points.js';
-import type { NamespacePoints, RewindTarget } from '../../api/storage/points.js';
-import { trashIdOf } from '../../api/storage/trash.js';
-import { withTimeout } from '../../base/clock.js';
-import { isRecord } from '../../base/is-record.js';
-import { errorText } from '../../base/log.js';
-import { NodeCallError } from '../../client/node-calls/calls.js';
+import { ApiError, badRequest, forbidden, serviceUnavailable } from '../../../api/errors.js';
+import { dns1123Label } from '../../../api/names.js';
+import {
+  flag,
+  invalidField,
+  listOf,
+  matching,
+  number,
+  optional,
+  record,
+  text,
+} from '../../../api/node-calls/shapes.js';
+import type { Fields, ValuesOf } from '../../../api/node-calls/shapes.js';
+import { PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
+import { PROJECT_LABEL } from '../../../api/skein/compose-labels.js';
+import { ANNOTATION, annotationOf, requestOf } from '../../../api/storage/claims.js';
+import { POINT_CAUSES, pointSource, type ClaimPoints, type DataAction } from '../../../api/storage/points.js';
+import type { NamespacePoints, RewindTarget } from '../../../api/storage/points.js';
+import { trashIdOf } from '../../../api/storage/trash.js';
+import { withTimeout } from '../../../base/clock.js';
+import { isRecord } from '../../../base/is-record.js';
+import { errorText } from '../../../base/log.js';
+import { NodeCallError } from '../../../client/node-calls/calls.js';
 import { find, locate, type Located, type Place, type Scope } from './claims.js';
 import { listTrash, restoreEntry } from './project-trash.js';
 

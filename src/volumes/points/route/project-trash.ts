@@ -1,15 +1,15 @@
 /** The entries of the nodes' trash that belong to one namespace, and not to an earlier one of its name. */
-import { concurrently } from '../../base/concurrently.js';
-import { UNDELETED } from '../../api/backups/deleted-namespace.js';
-import { ApiError } from '../../api/errors.js';
-import type { Stored } from '../../api/object.js';
-import { isReady } from '../../api/readiness.js';
-import { NAMESPACES, NODES, PERSISTENTVOLUMECLAIMS } from '../../api/resource.js';
-import { isUpstreamKubelet } from '../../api/skein/node-kinds.js';
-import { isTrashRecord, type TrashRecord } from '../../api/storage/trash.js';
-import { withTimeout } from '../../base/clock.js';
-import { isRecord } from '../../base/is-record.js';
-import { NodeCallError } from '../../client/node-calls/calls.js';
+import { concurrently } from '../../../base/concurrently.js';
+import { UNDELETED } from '../../../api/backups/deleted-namespace.js';
+import { ApiError } from '../../../api/errors.js';
+import type { Stored } from '../../../api/object.js';
+import { isReady } from '../../../api/readiness.js';
+import { NAMESPACES, NODES, PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
+import { isUpstreamKubelet } from '../../../api/skein/node-kinds.js';
+import { isTrashRecord, type TrashRecord } from '../../../api/storage/trash.js';
+import { withTimeout } from '../../../base/clock.js';
+import { isRecord } from '../../../base/is-record.js';
+import { NodeCallError } from '../../../client/node-calls/calls.js';
 import type { Scope } from './claims.js';
 
 const NODES_AT_ONCE = 32;

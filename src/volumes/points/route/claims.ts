@@ -1,7 +1,7 @@
 /** The way from a namespace to its volumes, and to the nodes that have them. */
-import { isNotFound } from '../../api/errors.js';
-import type { KubeObject, Stored } from '../../api/object.js';
-import { isReady } from '../../api/readiness.js';
+import { isNotFound } from '../../../api/errors.js';
+import type { KubeObject, Stored } from '../../../api/object.js';
+import { isReady } from '../../../api/readiness.js';
 import {
   LEASES,
   NODES,
@@ -9,7 +9,7 @@ import {
   PERSISTENTVOLUMES,
   STORAGECLASSES,
   type ResourceRef,
-} from '../../api/resource.js';
+} from '../../../api/resource.js';
 import {
   boundVolumeOf,
   classOfVolume,
@@ -17,13 +17,13 @@ import {
   isSharedOverNfs,
   nodesOfVolume,
   SKEIN_DRIVER,
-} from '../../api/storage/claims.js';
-import { copyStateOf, ownerLeaseOf } from '../../api/storage/current-copies.js';
-import { POINTS, pointsOf } from '../../api/storage/points.js';
-import type { PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
-import type { Clock } from '../../base/clock.js';
-import type { Client } from '../../client/client.js';
-import type { NodeCalls } from '../../client/node-calls/calls.js';
+} from '../../../api/storage/claims.js';
+import { copyStateOf, ownerLeaseOf } from '../../../api/storage/current-copies.js';
+import { POINTS, pointsOf } from '../../../api/storage/points.js';
+import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
+import type { Clock } from '../../../base/clock.js';
+import type { Client } from '../../../client/client.js';
+import type { NodeCalls } from '../../../client/node-calls/calls.js';
 
 export interface ProjectDataDeps {
   readonly client: Client;
