@@ -1,6 +1,9 @@
 /** Which releases may run beside this one. Pure. */
 import { SERVED_MINOR } from './features/gates.js';
 import { releaseOf, UNNAMED_WITNESS_RELEASE } from './features/version.js';
+import { annotatedList, COPIED_VOLUMES } from './skein/docker-annotations.js';
+import { wordsSecretOf } from './skein/hidden-words.js';
+import type { Container, PodTemplateSpec } from './types/core-v1.js';
 
 /** The oldest release from which a running cluster is upgraded. Each release raises it. */
 export const PREVIOUS_RELEASE = '0.5.0';
@@ -34,3 +37,37 @@ export function registeredMinorOf(version: unknown): number | undefined {
   const [, minor] = (typeof version === 'string' && /^v1\.(\d{1,3})\./.exec(version)) || [];
   return minor === undefined ? undefined : Number(minor);
 }
+
+// Compose and Git
+
+/** On every workload. Without it, `up` of 0.5.0 takes the project's empty directories out of the workload's mounts. */
+export const WORKLOAD_MARKS = { 'compose.skein.dev/empty-directories': 'true' };
+
+/** 0.5.0 reads the record of an unfinished deployment only if this separates the numbers in its name, and not dots. */
+export const DEPLOYMENT_RECORD_SEPARATOR = '-';
+
+/** In a Git source's status. Without it, 0.5.0 refuses `git deploy` and the variables of single projects. */
+export const RUNNER_ANNOUNCEMENT = { level: 1 };
+
+export interface TrashAnnouncement {
+  /** Tells `up` of 0.5.0 that the node puts a Compose container's `VOLUME`s into its trash when it removes them. */
+  readonly keepsVolumes?: true | undefined;
+}
+
+/** 0.5.0 gave a service a writable copy of the project's files, which is lost with its pod. */
+export function writableCopiesOf({ metadata = {}, spec }: PodTemplateSpec): { service: string; paths: string[] }[] {
+  const copied = annotatedList(metadata, COPIED_VOLUMES);
+  return (spec?.containers ?? []).flatMap(({ name: service, volumeMounts = [] }) => {
+    const paths = volumeMounts.filter((one) => copied.includes(one.name) && !one.readOnly).map((one) => one.mountPath);
+    return paths.length > 0 ? [{ service, paths }] : [];
+  });
+}
+
+export interface WholeDefinition {
+  /** The hash of a service's definition as 0.5.0 noted it, which covered its commands and labels. */
+  readonly wholeDefinition?: string;
+}
+
+/** 0.5.0 left commands in the pod. Its Job stays as it is while the files say the same, or it would run again. */
+export const showsCommands = (containers: readonly Container[]): boolean =>
+  containers.every((one) => wordsSecretOf(one) === undefined);

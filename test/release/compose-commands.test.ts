@@ -39,7 +39,7 @@ describe('the commands of a Compose project', function () {
     await trash('restore', (await entry())!.split(' ')[0]!);
   };
 
-  it('moves the data of 400d1ee9 into claims or the trash, and runs no Job again', async () => {
+  it('delete data that is only in a container only when asked, and then into the trash', async () => {
     const env = { DOCKER_HOST: cluster.lab.dockerHost(1) };
     await must('docker', ['build', '-t', 'store:1', '-'], { env, input: 'FROM busybox:skein\nVOLUME /srv/rows\n' });
     await cp(join(FIXTURES, 'project'), project.directory, { recursive: true });
@@ -63,23 +63,23 @@ describe('the commands of a Compose project', function () {
     await deployEarlier(4);
     await kubectl('wait', '--for=condition=Complete', 'job', '--all');
     await inside('app', 'echo newer >/data/row');
-    await inside('bare', 'echo a >/srv/rows/row; echo b >/cache/row; chown 70 /srv/rows');
+    await inside('bare', 'echo a >/srv/rows/row; echo b >/cache/row');
     await inside('nested', 'echo c >/srv/rows/row');
-    assert.match(await type('restart bare', 1), /run skein up first, which moves it into a volume/);
-    await type('up');
+    for (const line of ['restart bare', 'up --accept', 'down'])
+      assert.match(await type(line, 1), /bare: what it wrote to .*\/srv\/rows is only in its container/);
+    await type('up --accept app worker');
     assert.equal(await inside('app', 'cat /data/row'), 'newer\n');
-    assert.equal(await inside('bare', 'cat /srv/rows/row /cache/row; stat -c %u /srv/rows'), 'a\nb\n70\n');
+    assert.equal(await inside('bare', 'cat /srv/rows/row /cache/row'), 'a\nb\n');
     assert.equal(await inside('nested', 'cat /srv/rows/row'), 'c\n');
-    assert.match(await type('up'), /^No changes/m);
     await type('down -v');
 
     await deployEarlier(1, '-l', 'compose.skein.dev/service=bare');
     await inside('bare', 'echo drained >/srv/rows/row');
     await kubectl('delete', 'pods', '--all');
     await until(async () => (await cluster.readyPods(1, 'earlier', 'compose.skein.dev/service')).length === 1);
-    assert.match(await type('down'), /goes to the trash/);
+    await type('down --discard-container-data');
     await restore('earlier/bare-anonymous');
-    await type('up bare');
+    await type('up --accept bare');
     assert.equal(await inside('bare', 'cat /srv/rows/row'), 'drained\n');
     await type('down');
   });

@@ -166,7 +166,7 @@ describe('an interrupted deployment', function () {
       assert.deepEqual([await versions('bank'), await records('bank'), runsOf('bad-again')], ['one,one', [], 1]);
     });
 
-    it('is not caused by an upgrade, which replaces only an idle runner of another release', async () => {
+    it('is finished after an upgrade, which replaces only a runner of another release', async () => {
       const flags = { kubeconfig: cluster.kubeconfig, server: `https://${cluster.lab.address(1)}:6443` };
       const { client } = await connect(flags, { env: {}, clock: systemClock } as CliContext);
       const renew = async () => {
@@ -182,9 +182,8 @@ describe('an interrupted deployment', function () {
         await kubectl('-n', 'git-bank', 'patch', 'deployment/runner', '-p', JSON.stringify(patch));
         const commit = await push('two');
         await reaches('bank', 'two,one');
-        assert.match(await renew(), /bank is deploying, and keeps its release/);
-        await ends('bank', commit, 'Deployed');
         assert.match(await renew(), /bank restarts with the new release/);
+        await ends('bank', commit, 'Deployed');
         assert.equal(await renew(), '');
         await ends('bank', await push('three'), 'Deployed');
       } finally {

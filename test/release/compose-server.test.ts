@@ -1,6 +1,6 @@
 /**
  * A server's Compose projects, unedited, with the real Traefik. Run by `scripts/release-check compose`, which sets
- * TRAEFIK to its program, and SKEIN_0_2_PROGRAM to the main module of skein 0.2.0.
+ * TRAEFIK to its program.
  */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
@@ -236,47 +236,6 @@ describe('a server with Traefik, three sites and one PostgreSQL, moved to three 
     const beganMs = performance.now();
     await checkSites(3);
     console.log(`all sites served again ${Math.round(performance.now() - beganMs)} ms after the loss`);
-  });
-});
-
-describe('projects that 0.2.0 has deployed', function () {
-  this.timeout(400_000);
-  const cluster = useCluster(1);
-  const { project, get, inside, shows, up } = useServer(cluster, () => cluster.agent(1).address);
-  const [blog, other] = [staticSite('blog', 'name: edge, external: true'), staticSite('other', '')];
-  const isReached = async () => (await inside('other', 'api', 'nc -w 2 api.blog 80 -e true')).code === 0;
-
-  async function upEarlier(files: Record<string, string>): Promise<void> {
-    await project.write(files);
-    const previous = process.env['SKEIN_0_2_PROGRAM'] ?? assert.fail('set SKEIN_0_2_PROGRAM');
-    const { code, stderr } = await project.skeinOf(previous, 'up');
-    assert.equal(code, 0, stderr);
-  }
-
-  it('keep their reach and hosts, also after down, until they are closed', async () => {
-    await Promise.all([loadTraefik(cluster, [1]), up(other)]);
-    await upEarlier(blog);
-    await project.must('down');
-    assert.match((await up(blog)).stderr, /close them with --isolate/);
-    assert.equal(await isReached(), true);
-    await up(blog, '--isolate');
-    await eventually('the project is closed', 30_000, async () => !(await isReached()));
-    assert.match((await up(blog)).stdout, /^No changes/m);
-    await shows('blog', /^blog\n200$/);
-    await up(blog, '--routes', 'proxy');
-  });
-
-  it('hand the hosts back to a proxy with rules of its own', async () => {
-    const files = proxy('192.0.2.1');
-    const site = `  wiki: {${BUSYBOX}, command: httpd -f -p 80 -h /www, expose: [80], labels: ${labelsOf('wiki')}}\n`;
-    files['compose.yaml'] = files['compose.yaml'].replace('services:\n', `services:\n${site}`);
-    // That release mounts the machine's socket, which in a lab must be the host's own.
-    const socket = cluster.lab.dockerHost(1).replace('unix://', '');
-    files['compose.yaml'] = files['compose.yaml'].replace('/var/run/docker.sock:', `${socket}:`);
-    await upEarlier(files);
-    assert.match((await up(files)).stdout, /delete ingress\/wiki/);
-    await shows('blog', /^blog\n200$/);
-    assert.match(await get('wiki', 'admin'), /401$/);
   });
 });
 

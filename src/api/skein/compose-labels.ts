@@ -8,7 +8,7 @@ export const SERVICE_LABEL = 'compose.skein.dev/service';
 export const INTERNAL_LABEL = 'compose.skein.dev/internal';
 /** On a workload or claim: what `up` notes about the files that it came from, as JSON. */
 export const ORIGIN_ANNOTATION = 'compose.skein.dev/origin';
-/** On the Secrets with its versions. Its own label would make every `up`, also of an earlier release, delete them. */
+/** On the Secrets with its versions. Its own label would make every `up` delete them. */
 export const RECORD_LABEL = 'compose.skein.dev/version-of';
 /** On a stopped workload: its replicas. It is also a node label that no node has, which stops a DaemonSet. */
 export const STOPPED = 'compose.skein.dev/stopped';

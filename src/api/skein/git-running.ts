@@ -47,7 +47,7 @@ export function departureOf(deployment: GitDeployment, workloads: readonly KubeO
     return { state: 'Stopped', commit, text: `skein stop has stopped ${stopped.join(', ')}` };
   }
   if (manual.length > 0) return { state: 'Changed', text: `skein up has deployed ${manual.join(', ')}` };
-  // Earlier releases kept no history, and noted no commit on workloads.
+  // Without a history or a noted commit, nothing shows that another one runs.
   if (others.length === 0 || (!earlier && (!history || result !== 'Deployed'))) return undefined;
   const isSame = earlier === deployment.commit;
   const text = earlier

@@ -1,6 +1,6 @@
 /**
- * The objects through which `skein git`, its runner, the list of problems and the dashboard talk (ADR 78). A runner may
- * be of an earlier release than its reader, so fields may only be added, and must be optional.
+ * The objects through which `skein git`, its runner, the list of problems and the dashboard talk (ADR 78). A runner is
+ * upgraded after its readers, so fields may only be added, and must be optional.
  */
 import { flag, listOf, matching, number, optional, record, text, type Shape } from '../node-calls/shapes.js';
 import type { ConfigMap } from '../types/core-v1.js';
@@ -23,8 +23,6 @@ export const REPORT = 'git.skein.dev';
 /** The directory in which a source's repository appears, under the name of the source. */
 export const REPOSITORIES = '/git';
 export const TAGS = 'refs/tags/';
-/** Runners of this level know the variables of single projects, and pins. Earlier ones report no level. */
-export const RUNNER_LEVEL = 1;
 
 type Of<S> = S extends Shape<infer T> ? T : never;
 const texts = optional(listOf(text));
@@ -122,6 +120,7 @@ const isFound = record({
 });
 
 const isStatus = record({
+  /** See `RUNNER_ANNOUNCEMENT`. */
   level: optional(number),
   /** The branch that is deployed, and its commit at the last complete run. */
   branch: optional(text),

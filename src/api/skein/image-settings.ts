@@ -2,6 +2,7 @@
  * What an image's configuration asks of Docker and Kubernetes ignores, and how a kubelet reports it. Images and reports
  * are untrusted.
  */
+import type { TrashAnnouncement } from '../previous-release.js';
 import { posix } from 'node:path';
 import { isRecord } from '../../base/is-record.js';
 
@@ -38,13 +39,11 @@ export interface ImageSettings {
 /** For a runtime whose images have no configuration. */
 export const NO_SETTINGS: ImageSettings = { Volumes: [], ExposedPorts: [] };
 
-export interface ImageReport {
+export interface ImageReport extends TrashAnnouncement {
   /** `REPOSITORY@sha256:…` if the digest in the image's registry is known, and else the engine's id. */
   readonly id: string;
   /** Absent if the runtime does not report them. */
   readonly settings?: ImageSettings | undefined;
-  /** The node puts the `VOLUME`s of a Compose container into its trash when it removes the container. */
-  readonly keepsVolumes?: true | undefined;
   /** The image's platform, such as `linux/arm64`, if the node has neither that CPU nor an emulator. */
   readonly wrongPlatform?: string | undefined;
 }

@@ -184,7 +184,7 @@ export function configure(command: Command, context: CliContext): void {
   for (const one of command.commands) addConnectionOptions(one);
   addVariableCommands(command.command('env').description('List, set and unset the variables of a source'), context);
 
-  // Deployments of earlier releases start this command, so its arguments must keep working.
+  // Stored Deployments start this command, so its arguments must keep working.
   command
     .command('runner <name>', { hidden: true })
     .option('--once', 'Do one run')

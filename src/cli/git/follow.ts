@@ -2,7 +2,7 @@
 import { ApiError, isForbidden } from '../../api/errors.js';
 import { isReady } from '../../api/readiness.js';
 import { PODS } from '../../api/resource.js';
-import { RUNNER_LEVEL, type GitSettings, type GitStatus } from '../../api/skein/git-sources.js';
+import { type GitSettings, type GitStatus } from '../../api/skein/git-sources.js';
 import { printable } from '../../base/printable.js';
 import { unless } from '../../compose/deploy/project-client.js';
 import type { CliContext } from '../context.js';
@@ -69,13 +69,6 @@ export class Follower {
 }
 
 export const pausedError = ({ name }: GitSource) => new CliError(`${name} is paused; run skein git resume ${name}`);
-
-/** An earlier runner would ignore what it does not know, and report success. */
-export function checkLevel({ name, namespace }: GitSource, { level = 0 }: GitStatus): void {
-  if (level >= RUNNER_LEVEL) return;
-  const advice = `run skein git add ${name}, or delete its pod in the namespace ${namespace}`;
-  throw new CliError(`the runner of ${name} is of an earlier release, or has not run yet; ${advice}`);
-}
 
 export const pendingIn = ({ deployments }: GitStatus): string[] => deployments.flatMap(({ pending = [] }) => pending);
 

@@ -9,7 +9,7 @@ import type { CliContext } from '../context.js';
 import { shortDuration } from '../duration.js';
 import { CliError, UsageError } from '../failure.js';
 import { columns } from '../printers/columns.js';
-import { checkDeployed, checkLevel, Follower, pausedError } from './follow.js';
+import { checkDeployed, Follower, pausedError } from './follow.js';
 import { departuresOf } from './running.js';
 
 /** The namespace of the named project, or those of all. */
@@ -77,7 +77,6 @@ export async function deploy(source: GitSource, text: string | undefined, flags:
   if (forced.length === 0) throw new CliError(`${name} has admitted no project; run skein git add ${name}`);
   const follower = new Follower(source, context);
   const earlier = await follower.print(true);
-  checkLevel(source, earlier);
   const ref = text && refOf(text, earlier);
   const others = (before.pins ?? []).filter(({ namespace }) => !forced.includes(namespace));
   const pins = [...others, ...(ref ? forced.map((namespace) => ({ namespace, ref })) : [])];

@@ -18,27 +18,24 @@ export async function clusterRelease(client: HttpClient): Promise<string> {
   return releases ? [...new Set(releases)].sort().join() : packageVersion();
 }
 
-/** Resolves with what has become of the runner, unless it needs nothing. */
-async function renew(source: GitSource, release: string): Promise<string | undefined> {
+/** Resolves with whether the runner is replaced. Its successor continues a deployment that has begun. */
+async function renew(source: GitSource, release: string): Promise<boolean> {
   const { client, namespace } = source;
   const runner = await source.find(DEPLOYMENTS, namespace, RUNNER);
-  if (!runner || runner.spec?.template.metadata?.annotations?.[RELEASE] === release) return undefined;
-  // A runner of release 0.4.0 does not record its deployment, so its successor could take back only a part.
-  if ((await source.status()).deployments.some(({ result }) => result === 'Deploying'))
-    return `is deploying, and keeps its release until you repeat skein git add ${source.name}`;
+  if (!runner || runner.spec?.template.metadata?.annotations?.[RELEASE] === release) return false;
   const template = { metadata: { annotations: { [RELEASE]: release } } };
   await client.patch(DEPLOYMENTS, namespace, RUNNER, 'merge', { spec: { template } });
-  return 'restarts with the new release';
+  return true;
 }
 
-/** A failure is only reported, because the machines are upgraded and earlier runners work with them. */
+/** A failure is only reported, because the machines are upgraded and the runners work with them. */
 export async function renewRunners(client: HttpClient, say: (line: string) => void): Promise<void> {
   try {
     const release = await clusterRelease(client);
     for (const { metadata } of (await client.list(NAMESPACES, { labelSelector: RUNNER_LABEL })).items) {
       const source = new GitSource(client, metadata.labels?.[RUNNER_LABEL] ?? '');
-      const outcome = source.namespace === metadata.name ? await renew(source, release) : undefined;
-      if (outcome) say(`the runner of the Git source ${source.name} ${outcome}`);
+      if (source.namespace === metadata.name && (await renew(source, release)))
+        say(`the runner of the Git source ${source.name} restarts with the new release`);
     }
   } catch (error) {
     say(`Git runners may keep their release until you repeat skein git add: ${printable(errorText(error))}`);

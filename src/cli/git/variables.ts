@@ -7,7 +7,7 @@ import type { GitSource, Keys } from '../../git/source.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
 import { columns } from '../printers/columns.js';
-import { checkDeployed, checkLevel, Follower } from './follow.js';
+import { checkDeployed, Follower } from './follow.js';
 import { namespacesNamed } from './history.js';
 
 const MAX_VALUE_BYTES = 128 * 1024;
@@ -90,7 +90,6 @@ async function deploy(
 
 export async function set(source: GitSource, words: readonly string[], flags: VariableFlags, context: CliContext) {
   const scope = scopeOf(source, await projectsOf(source), flags);
-  if (scope) checkLevel(source, await source.status());
   if (words.filter((word) => !word.includes('=')).length > 1)
     throw new UsageError('only one value can come from standard input; write the others as NAME=VALUE');
   const changes = new Map<string, string>();

@@ -1,7 +1,7 @@
 /**
  * Stores the deployment that has begun, and its progress. Only the holder of the project's lock writes it. A record
  * that cannot be written stops no deployment, and one that is damaged or outdated is ignored: the next command then
- * knows only what is deployed, as it does after a command of an earlier release.
+ * knows only what is deployed.
  */
 import * as z from 'zod';
 import type { Stored } from '../../api/object.js';

@@ -28,7 +28,7 @@ export function reasonToKeep(claim: Stored, project: Project | undefined, leavin
   const volume = project && volumesIn(project).find((one) => one.claim === name);
   if (annotations?.[DIRECTORY_ANNOTATION]) return `it is the directory ${annotations[DIRECTORY_ANNOTATION]}`;
   if (volume?.isExternal ?? originOf(claim)?.isExternal) return 'it is external';
-  // In 400d1ee9, and after a restore from the trash, only the name shows that.
+  // After a restore from the trash, only the name shows that.
   if (!volume && !originOf(claim) && /-[0-9a-f]{10}$/.test(name)) return 'it is a directory of the project';
   if (!project) return undefined;
   const services = child(project.model, 'services');
@@ -84,7 +84,7 @@ export function planDown({ existing, machines }: Observed, request: DownRequest)
   ];
   return {
     ...EMPTY_PLAN,
-    // The pods of an earlier release are the only record of where their host paths are.
+    // The pods of a service that is not tied to a machine are the only record of where its host paths are.
     before: [{ type: 'record-homes', homes: [] }, { type: 'record-choices' }, ...groups.flatMap(announced)],
     after: lines.map((text) => ({ type: 'say', text })),
     warnings: foreign.map(orphanWarning),

@@ -3,6 +3,7 @@
  * release and the cluster, and must not decide whether it runs again. Pure.
  */
 import type { KubeObject } from '../../api/object.js';
+import { showsCommands } from '../../api/previous-release.js';
 import { revealed, variablesSecretOf, wordsSecretOf } from '../../api/skein/hidden-words.js';
 import type { ConfigMap, Container } from '../../api/types/core-v1.js';
 import { sameJson } from '../../base/same-json.js';
@@ -38,7 +39,7 @@ function inputsOf(workload: KubeObject, container: Container, objects: readonly 
     const id = `${object.kind}/${object.name}`;
     if (!contents.has(id)) contents.set(id, dataOf(object.kind, object.name));
     const content = contents.get(id)?.get(object.key);
-    // Releases differ in the files with which they keep empty directories.
+    // A file that only keeps an empty directory is no input.
     if (content && !/\/\.(gitkeep|keep|skein-directory)$/.test(path))
       files.set(path, `${files.get(path) ?? ''}${content}`);
   }
@@ -57,13 +58,13 @@ function programOf({ command = [], args = [], workingDir = '' }: Container, word
   return [revealed(command, valueOf), revealed(args, valueOf), workingDir];
 }
 
-const hidesNothing = (workload: KubeObject) => containersOf(workload).every((one) => wordsSecretOf(one) === undefined);
+const hidesNothing = (workload: KubeObject) => showsCommands(containersOf(workload));
 
-/** Whether the workload shows its commands, as those of 0.5.0 do, and the files still say the same. */
+/** Whether the workload shows its commands, and the files still say the same. */
 const isShownAsWritten = ({ wholeDefinition }: ServicePlan, live: KubeObject) =>
   wholeDefinition !== undefined && originOf(live)?.definition === wholeDefinition && hidesNothing(live);
 
-/** For a workload of an earlier release, `definition` covers only its command and the sources of its mounts. */
+/** For a workload without a noted `definition`, that edit covers only its command and the sources of its mounts. */
 export function editsOf(service: ServicePlan, live: KubeObject, existing: readonly KubeObject[]): Set<Edit> {
   const edits = new Set<Edit>();
   const noted = originOf(live)?.definition;
@@ -120,7 +121,7 @@ export function withDeployedJob(service: ServicePlan, existing: readonly KubeObj
   const isReplaced = (one: KubeObject) => isData(one) && dataNamesOf(workload).includes(one.metadata.name);
   const objects = [...data, ...service.objects.filter((one) => !isReplaced(one))];
   // Such a Job stays as it is, so that it does not run again.
-  const isEarlier = hidesNothing(live) && !hidesNothing(workload);
-  const definition = isEarlier ? service.wholeDefinition : origin.definition;
+  const isShown = hidesNothing(live) && !hidesNothing(workload);
+  const definition = isShown ? service.wholeDefinition : origin.definition;
   return { ...service, workload: withOrigin(restorable(live), { ...origin, definition }), objects };
 }

@@ -1,11 +1,9 @@
 /** The last two steps of every command: its plan is checked against the rules, and carried out. */
-import { aboutData, difference } from '../warnings.js';
 import { announce } from './acceptance.js';
-import { serviceOf } from './changes.js';
-import { copyWarnings, lossesOf, trashNotice, withTrashNodes } from './container-data.js';
+import { copyWarnings, lossesOf } from './container-data.js';
 import { refuse, ReportedError } from './environment.js';
 import type { Observed } from './observe.js';
-import { operationsOf, type Plan } from './plan.js';
+import type { Plan } from './plan.js';
 import type { ProjectClient } from './project-client.js';
 import { Rollout } from './rollout.js';
 import { endedBy, refusalsOf, type Intent } from './rules.js';
@@ -17,23 +15,11 @@ import type { Session } from './session.js';
  */
 export async function check(session: Session, plan: Plan, observed: Observed, intent: Intent, isDryRun = false) {
   const mayDiscard = intent.discardContainerData || intent.volumes;
-  const mayLose = isDryRun || mayDiscard;
-  const losses = mayLose ? [] : await lossesOf(session.client, endedBy(plan), intent.whole?.services ?? [], session);
-  refuse(
-    refusalsOf(plan, {
-      ...intent,
-      observed: losses.length > 0 ? await withTrashNodes(session, observed) : observed,
-      losses,
-    }),
-  );
-  const moved = operationsOf(plan).flatMap((one) =>
-    one.type === 'restore-claim' ? [serviceOf(one.move.workload)] : [],
-  );
-  const trashed = losses.filter(({ service }) => !moved.includes(service));
-  // Docker does not use the anonymous volumes again after `down` either.
-  const notices = trashed.map(trashNotice).map(intent.command === 'down' ? difference : aboutData);
-  const copies = mayDiscard ? [] : endedBy(plan).flatMap((one) => copyWarnings(one, observed.machines.pods));
-  await announce(session, [...notices, ...copies, ...plan.warnings], isDryRun);
+  const ended = mayDiscard ? [] : endedBy(plan);
+  const losses = isDryRun ? [] : await lossesOf(session, ended);
+  refuse(refusalsOf(plan, { ...intent, observed, losses }));
+  const copies = ended.flatMap((one) => copyWarnings(one, observed.machines.pods));
+  await announce(session, [...copies, ...plan.warnings], isDryRun);
 }
 
 export const leftText = ({ namespace }: ProjectClient): string =>

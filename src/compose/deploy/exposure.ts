@@ -1,6 +1,6 @@
 /**
- * Reads a project's {@link Exposure} from the cluster. The choices are marks on its Services, so a project of an
- * earlier release has none. `down` leaves a record of choices that differ from those of a new project.
+ * Reads a project's {@link Exposure} from the cluster. The choices are marks on its Services. `down` leaves a
+ * record of choices that differ from those of a new project.
  */
 import type { KubeObject } from '../../api/object.js';
 import { isNetworkLabel } from '../../api/skein/compose-networks.js';
@@ -15,7 +15,7 @@ import { aboutExposure, type Warning } from '../warnings.js';
 import type { Operation } from './plan.js';
 import type { ProjectClient } from './project-client.js';
 
-type Choices = Pick<Exposure, 'isIsolated' | 'translatesRoutes' | 'keptHosts' | 'keepsPods'>;
+type Choices = Pick<Exposure, 'isIsolated' | 'translatesRoutes' | 'keptHosts'>;
 
 export interface ExposureFlags {
   readonly isolate?: boolean;
@@ -39,12 +39,11 @@ export function choicesOf(existing: readonly KubeObject[]): Choices | undefined 
   const services = existing.filter(({ kind }) => kind === 'Service');
   if (services.length === 0) return undefined;
   const marks = new Set(services.flatMap(({ metadata }) => annotatedList(metadata, EXPOSURE_ANNOTATION)));
-  const keptHosts = marks.size === 0 || marks.has('kept') ? hostsIn(existing) : [];
+  const keptHosts = marks.has('kept') ? hostsIn(existing) : [];
   return {
     isIsolated: marks.has('isolated'),
     translatesRoutes: marks.has('ingress'),
     keptHosts,
-    keepsPods: marks.size === 0,
   };
 }
 
@@ -92,7 +91,6 @@ export const chosenExposure = (
   isIsolated: isolate ?? found.isIsolated,
   ...(routes && { translatesRoutes: routes === 'ingress', keptHosts: [] }),
   offered: shareNetwork,
-  ...((isolate ?? routes ?? shareNetwork[0]) !== undefined && { keepsPods: false }),
 });
 
 export function missingLabels({ networks }: Translation): Record<string, string> | undefined {

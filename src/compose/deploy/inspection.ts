@@ -64,7 +64,7 @@ export function inspectionSpec(
     name: 'image',
     image,
     imagePullPolicy,
-    // An earlier kubelet does not know the annotation, and must not run the image's program.
+    // An upstream kubelet does not know the annotation, and must not run the image's program.
     command: ['/skein-never-runs'],
     // These fields satisfy the namespace's Pod Security level and quota.
     securityContext: own?.securityContext ?? {},
@@ -161,7 +161,6 @@ export function knownAfter(
     isPinned: !reference.includes('@') && digestOf(id) !== undefined,
     id,
     ...(settings && { settings }),
-    ...(report.keepsVolumes && { keepsVolumes: true }),
   };
 }
 

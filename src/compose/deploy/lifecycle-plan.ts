@@ -21,7 +21,7 @@ export const isSuspended = ({ metadata }: KubeObject): boolean => metadata.annot
 export const isHeld = (one: KubeObject): boolean =>
   (one.spec as { suspend?: boolean }).suspend === true && !isSuspended(one);
 
-/** The files help out for a workload of an earlier release. */
+/** Where the workload notes none, those in the files count. */
 function dependenciesOf(workload: KubeObject, project: Project | undefined): readonly Dependency[] {
   const services = child(project?.model, 'services');
   const key = keysOf(services).find((one) => objectName(one) === serviceOf(workload)) ?? '';

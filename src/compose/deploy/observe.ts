@@ -26,8 +26,6 @@ export interface Observed {
   readonly machines: Machines;
   readonly exposure?: Exposure;
   readonly copy?: CopyRecord | undefined;
-  /** The nodes that put the data of removed containers into their trash. Absent until they are asked. */
-  readonly trashNodes?: ReadonlySet<string>;
 }
 
 export async function observe(client: ProjectClient): Promise<Observed> {

@@ -1,6 +1,6 @@
 /**
  * What `up` notes on workloads and claims about the files that they came from. Later commands decide from these notes,
- * which do not depend on how a release translates the files. Objects of earlier releases have none. Pure.
+ * which do not depend on how a release translates the files. Absent: the files are unknown. Pure.
  */
 import { posix } from 'node:path';
 import * as z from 'zod';

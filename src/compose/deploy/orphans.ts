@@ -7,7 +7,7 @@ import type { Project } from '../read/project.js';
 import { child, textAt } from '../read/tree.js';
 import { objectName } from '../translate/names.js';
 import { difference, type Warning } from '../warnings.js';
-import { claimsOf, serviceOf } from './changes.js';
+import { serviceOf } from './changes.js';
 import { keysOf, originOf, servicesIn } from './origins.js';
 import { isWorkload } from './project-client.js';
 
@@ -22,19 +22,12 @@ export function volumesIn({ model }: Project): { key: string; claim: string; isE
 }
 
 export function foreignWorkloads(project: Project, existing: readonly KubeObject[]): KubeObject[] {
-  const [services, workloads] = [servicesIn(project), existing.filter(isWorkload)];
-  // Earlier releases noted no directory. Their project is another if it has data, and nothing in common with the files.
-  const earlier = workloads.filter((one) => !originOf(one));
-  const claims = earlier.flatMap(claimsOf);
-  const isAnother =
-    claims.length > 0 &&
-    !earlier.some((one) => services.has(serviceOf(one))) &&
-    !volumesIn(project).some(({ claim }) => claims.includes(claim));
-  return workloads.filter((one) => {
+  const services = servicesIn(project);
+  return existing.filter(isWorkload).filter((one) => {
     const origin = originOf(one);
     const isOwn =
       origin?.directory === project.directory && (origin.paths ?? []).every((path) => project.paths.includes(path));
-    return !services.has(serviceOf(one)) && (origin ? !isOwn : isAnother);
+    return !services.has(serviceOf(one)) && !isOwn;
   });
 }
 

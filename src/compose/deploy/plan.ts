@@ -10,17 +10,6 @@ import type { Home } from '../translate/options.js';
 import type { ServicePlan } from '../translate/translate.js';
 import type { Warning } from '../warnings.js';
 
-/** Data that is to go from a container into a claim. */
-export interface DataMove {
-  readonly service: string;
-  readonly workload: KubeObject;
-  readonly node: string;
-  /** The uid of the pod that has the data. */
-  readonly pod: string;
-  readonly paths: readonly string[];
-  readonly claim: string;
-}
-
 export type Operation =
   /** A failed update returns to `live`. */
   | { readonly type: 'apply'; readonly object: KubeObject; readonly live: KubeObject | undefined }
@@ -33,7 +22,6 @@ export type Operation =
   | { readonly type: 'await-stop'; readonly workloads: readonly KubeObject[] }
   /** Replaces a claim that has no volume. */
   | { readonly type: 'renew-claim'; readonly object: PersistentVolumeClaim }
-  | { readonly type: 'restore-claim'; readonly object: PersistentVolumeClaim; readonly move: DataMove }
   | { readonly type: 'record-homes'; readonly homes: readonly Home[] }
   | { readonly type: 'record-choices' }
   | { readonly type: 'label-namespace'; readonly labels: Readonly<Record<string, string>> }

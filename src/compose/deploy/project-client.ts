@@ -7,7 +7,6 @@ import { ApiError, isAlreadyExists, isConflict, isForbidden, isNotFound } from '
 import type { KubeObject, Stored } from '../../api/object.js';
 import * as resources from '../../api/resource.js';
 import { dataRequest, type DataAction, type NamespacePoints } from '../../api/storage/points.js';
-import { isTrashRecord, TRASH_PATH, type TrashRecord } from '../../api/storage/trash.js';
 import type { Event, Node, PersistentVolumeClaim, Pod, Secret } from '../../api/types/core-v1.js';
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
 import { pathOf, type HttpClient } from '../../client/http-client.js';
@@ -34,8 +33,6 @@ export const isRestored = (object: KubeObject): boolean =>
   (object.spec?.dataSourceRef ?? object.spec?.dataSource) !== undefined &&
   !object.metadata.labels?.[PROJECT_LABEL] &&
   !object.metadata.ownerReferences?.length;
-
-const trashPath = (node: string) => `/api/v1/nodes/${encodeURIComponent(node)}/proxy${TRASH_PATH}`;
 
 const isUnknownPath = (error: unknown) =>
   error instanceof ApiError && (error.code === 404 || (error.code === 403 && !error.details?.kind));
@@ -154,19 +151,6 @@ export class ProjectClient {
     const list = () => this.client.list(resources.PERSISTENTVOLUMECLAIMS, { labelSelector: PROJECT_LABEL });
     const all = await this.retried(list).catch(unless(isForbidden));
     return all?.items.filter(({ metadata }) => metadata.namespace !== this.namespace);
-  }
-
-  async trashOf(node: string): Promise<TrashRecord[]> {
-    const { items } = await this.retried(() =>
-      this.client.connection.json<{ items: unknown[] }>({ path: trashPath(node) }),
-    );
-    return items.filter(isTrashRecord);
-  }
-
-  /** Gives an entry of a node's trash to the claim that waits for it. */
-  async restore(node: string, id: string, claim: string): Promise<void> {
-    const request = { method: 'POST', path: `${trashPath(node)}/${id}`, query: { namespace: this.namespace, claim } };
-    await this.written(() => this.client.connection.request(request));
   }
 
   async warnings(): Promise<readonly Event[]> {

@@ -5,6 +5,7 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 import * as z from 'zod';
 import type { KubeObject, Stored } from '../../api/object.js';
+import { DEPLOYMENT_RECORD_SEPARATOR } from '../../api/previous-release.js';
 import { RECORD_LABEL } from '../../api/skein/compose-labels.js';
 import type { Secret } from '../../api/types/core-v1.js';
 import { safeSuffix, type Random } from '../../base/random.js';
@@ -17,12 +18,8 @@ const PART_BYTES = 750_000;
 const MAX_PARTS = 32;
 const MAX_BYTES = 128 * 2 ** 20;
 
-/**
- * The name of a part is `PROJECT.KIND.` and then its record's number, a random id, its index and the count of parts,
- * with these separators. Release 0.4.0 reads every name with dots. So it takes a deployment for an incomplete version,
- * which it never deploys, and which it deletes with `down` and whenever it records a version.
- */
-const SEPARATORS = { version: '.', deployment: '-' } as const;
+/** The name of a part is `PROJECT.KIND.` and then its record's number, a random id, its index and the parts' count. */
+const SEPARATORS = { version: '.', deployment: DEPLOYMENT_RECORD_SEPARATOR } as const;
 
 export type RecordKind = keyof typeof SEPARATORS;
 
@@ -54,7 +51,7 @@ export const partsOf = (kind: RecordKind, secrets: readonly Stored<Secret>[]): S
 /** The complete records, newest first. */
 export function recordsOf(kind: RecordKind, secrets: readonly Stored<Secret>[]): StoredRecord[] {
   function placeOf({ metadata }: Stored<Secret>) {
-    const [number, random, index, count] = metadata.name.split('.').slice(2).join('.').split(SEPARATORS[kind]);
+    const [number, random, index, count] = metadata.name.split('.').slice(2).join('.').split(/[.-]/);
     return { id: `${number}.${random}`, number: Number(number), index: Number(index), count: Number(count) };
   }
   const created = ({ parts }: StoredRecord) => parts[0]?.metadata.creationTimestamp;

@@ -15,7 +15,6 @@ import { overlap } from '../translate/placement.js';
 import { identityOf, type ServicePlan, type Translation } from '../translate/translate.js';
 import { containersOf, hasFailed, isData, serviceOf, storageOf, templateOf, type Changes } from './changes.js';
 import { dataPathsOf, homesOf, tiedNodesOf } from './machines.js';
-import { originOf } from './origins.js';
 import { isWorkload } from './project-client.js';
 import { isSameTemplate, type RecordedService, type Version } from './versions.js';
 
@@ -97,10 +96,8 @@ export function withoutRiskyJobs(version: Version, existing: readonly KubeObject
   const jobs = version.services.filter(({ name, workload, mustFinish }) => {
     const live = liveOf(workload);
     const hasRun = live.some((one) => identityOf(one) === identityOf(workload) && !hasFailed(one));
-    // Earlier releases did not note that they ended a Job, so one whose successor still runs counts.
     const wasEndedBy = (one: KubeObject) =>
-      one.metadata.annotations?.[REPLACED_JOB_ANNOTATION] === workload.metadata.name ||
-      (!originOf(one) && Boolean((one.status as { active?: number } | undefined)?.active));
+      one.metadata.annotations?.[REPLACED_JOB_ANNOTATION] === workload.metadata.name;
     const isServer = !mustFinish && live.some(wasEndedBy);
     const isRisky = !isServer && (live.length === 0 || storageOf(workload).length > 0);
     return workload.kind === 'Job' && !hasRun && isRisky && !rerun.includes(name);

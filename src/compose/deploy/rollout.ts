@@ -8,7 +8,6 @@ import type { Condition } from '../translate/dependencies.js';
 import { identityOf } from '../translate/translate.js';
 import { serviceOf, storageOf } from './changes.js';
 import { ClaimWatch } from './claim-watch.js';
-import { restoreClaim } from './data-moves.js';
 import { DeployError } from './environment.js';
 import { recordChoices } from './exposure.js';
 import { rememberRemoved } from './kept-images.js';
@@ -120,8 +119,6 @@ export class Rollout {
         return this.untilStopped(operation.workloads.map(serviceOf));
       case 'renew-claim':
         return this.claims.renew(operation.object);
-      case 'restore-claim':
-        return restoreClaim(this.session, operation.object, operation.move);
       case 'record-homes':
         return recordHomes(client, this.observed.machines, operation.homes);
       case 'record-choices':

@@ -13,7 +13,7 @@ import { objectName } from '../translate/names.js';
 import { kindOf, sharingIn } from '../translate/restored-copy.js';
 import { identityOf, type Translation } from '../translate/translate.js';
 import { hasCompleted, serviceOf, storageOf, templateOf } from './changes.js';
-import { lossText, reachesTrash, type Loss } from './container-data.js';
+import { lossText, type Loss } from './container-data.js';
 import { reasonToKeep } from './down-plan.js';
 import { editsOf } from './edits.js';
 import { dataPathsOf, tiedNodesOf } from './machines.js';
@@ -74,16 +74,9 @@ const volumesStay: Rule = (plan, { volumes, project }) =>
       return reason ? [`the volume ${claim.metadata.name} would be deleted, although ${reason}`] : [];
     });
 
-/** The trash will do for a container that leaves. Docker would keep the data in place at any other command. */
-const containerDataStays: Rule = (_, { losses, command, observed }) =>
-  losses.flatMap((loss) => {
-    if (!reachesTrash(loss.service, observed)) return [lossText(loss, command)];
-    return command === 'up' || command === 'down'
-      ? []
-      : [`${loss.service}: its data is only in its container; run skein up first, which moves it into a volume`];
-  });
+const containerDataStays: Rule = (_, { losses, command }) => losses.map((loss) => lossText(loss, command));
 
-/** An earlier release did not tie a service to the machine of its host paths. */
+/** The first `up` of a user who may not list the nodes cannot tie a service to the machine of its host paths. */
 const hostPathsStay: Rule = (plan, { observed }) =>
   operationsOf(plan).flatMap((one) => {
     if (one.type !== 'patch' || !one.endsPods || one.object.kind === 'DaemonSet') return [];

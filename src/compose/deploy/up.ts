@@ -5,19 +5,17 @@ import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { rfc3339Micro } from '../../base/clock.js';
 import { printable } from '../../base/printable.js';
 import { generalDifferences } from '../general-differences.js';
-import { located, type Warn } from '../problems.js';
+import { type Warn } from '../problems.js';
 import { child } from '../read/tree.js';
 import type { ClaimPlan } from '../translate/claims.js';
 import { dataNames } from '../translate/data-names.js';
 import { objectName, ORIGIN_ANNOTATION } from '../translate/names.js';
 import type { ServicePlan, Translation } from '../translate/translate.js';
-import { aboutData, difference, type Warnings } from '../warnings.js';
+import { difference, type Warnings } from '../warnings.js';
 import { admissions, isPolicy } from './admission.js';
 import { checkPorts } from './blocked-ports.js';
 import { changesText, containersOf, hasCompleted, planChanges, serviceOf } from './changes.js';
 import { missingClaimText, unmetNeeds } from './checks.js';
-import { heldServices, heldText, trashNotice, reachesTrash, withoutHeld, withTrashNodes } from './container-data.js';
-import { claimsAfter, findMoves, withMoves } from './data-moves.js';
 import { readInterrupted } from './deployment-record.js';
 import { editsOf, withDeployedJob } from './edits.js';
 import { refuse } from './environment.js';
@@ -31,7 +29,7 @@ import { missingClaims, observe, observeSettled, type Observed } from './observe
 import { dependenciesOf } from './one-off.js';
 import { withOrigins, servicesIn, type Origin } from './origins.js';
 import { foreignWorkloads, orphanWarning, volumesIn } from './orphans.js';
-import { annotation, EMPTY_PLAN, type DataMove, type Plan } from './plan.js';
+import { annotation, EMPTY_PLAN, type Plan } from './plan.js';
 import { isClaim, isWorkload } from './project-client.js';
 import { deployedImages, isAbout, partOf, resolveImages, servicesNamed, type Images, type Source } from './resolve.js';
 import { isLeftOut, leftOutText, sharingTexts } from './restored-copy.js';
@@ -93,14 +91,8 @@ const chosenIn = (whole: Translation, request: UpRequest, { existing }: Observed
   neededIn(whole, request).filter((one) => request.recreate !== 'never' || deployedAs(one, existing).length === 0);
 
 /** Which services are deployed, and which are left alone. Pure. */
-function scopeOf(
-  { project }: Source,
-  whole: Translation,
-  request: UpRequest,
-  observed: Observed,
-  moves: readonly DataMove[],
-) {
-  const { existing, machines } = observed;
+function scopeOf({ project }: Source, whole: Translation, request: UpRequest, observed: Observed) {
+  const { existing } = observed;
   const isRerun = (one: ServicePlan) =>
     request.services.length > 0 &&
     deployedAs(one, existing).some((live) => hasCompleted(live) || (one.shared !== undefined && isHeld(live)));
@@ -110,23 +102,7 @@ function scopeOf(
   const chosen = chosenIn(whole, request, observed).map((one) =>
     recreated.includes(one.name) ? one : withDeployedJob(one, existing),
   );
-  const part = partOf(whole, chosen);
-  // A Job that stays keeps its container.
-  const replaced = partOf(
-    part,
-    part.services.filter(
-      ({ workload }) => workload.kind !== 'Job' || whole.services.some((one) => one.workload === workload),
-    ),
-  );
-  const unmoved = (
-    request.discardContainerData ? [] : heldServices(replaced, existing, machines.pods, request.isDryRun)
-  ).filter(({ service }) => !moves.some((move) => move.service === service.name));
-  const trashed = unmoved.filter(
-    ({ service, isChanged }) =>
-      (isChanged || recreated.includes(service.name)) && reachesTrash(serviceOf(service.workload), observed),
-  );
-  const held = unmoved.filter((one) => !trashed.includes(one));
-  const translation = withoutHeld(part, held);
+  const translation = partOf(whole, chosen);
   const others = whole.services.filter(({ name }) => !translation.services.some((one) => one.name === name));
   const foreign = request.removeOrphans ? [] : foreignWorkloads(project, existing);
   const written = servicesIn(project);
@@ -147,7 +123,7 @@ function scopeOf(
     .filter((one) => !request.keepsOthers && !isEdited(one) && deployedAs(one, existing).length > 0)
     .flatMap(({ objects }) => objects.filter(isPolicy));
   const staying = existing.filter((one) => disabled.has(serviceOf(one)));
-  return { ...admissions(translation, staying, translated), replaced, held, trashed, recreated, foreign, disabled };
+  return { ...admissions(translation, staying, translated), recreated, foreign, disabled };
 }
 
 async function warnOfVolumes(
@@ -176,10 +152,7 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
   const { existing } = observed;
   const { warnings } = request;
   const found: Parameters<Warn>[] = [];
-  const known = { ...observed, ...images, dataNames: dataNames(existing, random) };
-  const draft = scopeOf(source, withOrigins(source.translate(known), project), request, observed, []).replaced;
-  const moves = request.discardContainerData ? [] : await findMoves(client, draft, observed);
-  const options = { ...known, claims: claimsAfter(moves, draft, observed) };
+  const options = { ...observed, ...images, dataNames: dataNames(existing, random) };
   const whole = withOrigins(
     source.translate(options, (...warning) => void found.push(warning)),
     project,
@@ -187,19 +160,7 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
   const chosen = chosenIn(whole, request, observed);
   const unchosen = whole.services.filter((one) => !chosen.includes(one));
   for (const warning of found) if (!isAbout(unchosen, warning[2]?.key)) warnings.add(...warning);
-  const { translation, held, trashed, recreated, foreign, disabled, policies } = scopeOf(
-    source,
-    whole,
-    request,
-    observed,
-    moves,
-  );
-  for (const one of held) {
-    const at = child(child(project.model, 'services'), one.service.name)?.at ?? project.model.at;
-    const key = `services.${one.service.name}`;
-    if (one.isChanged) refuse([located(at, `${key}: ${heldText(one)}`)]);
-    warnings.add(at, `${key}: ${heldText(one)}`, { key, kind: 'data' });
-  }
+  const { translation, recreated, foreign, disabled, policies } = scopeOf(source, whole, request, observed);
   await warnOfVolumes(session, source, request, translation, options);
   const scratch = request.isDryRun && !(await client.hasNamespace()) ? 'default' : client.namespace;
   const changes = await planChanges(client, translation, existing, { disabled, scratch, extra: policies });
@@ -218,14 +179,12 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
   const needed = neededIn(whole, request);
   const leftOut = wantedIn(whole, request).filter((one) => !needed.includes(one));
   const stopped = needed.flatMap((one) => (chosen.includes(one) ? [] : deployedAs(one, existing))).filter(isSuspended);
-  const losses = trashed.map(({ service, paths }) => ({ service: service.name, paths }));
   const plan: Plan = {
     ...planned,
     before: [...external.flatMap((one) => annotation(one, ORIGIN_ANNOTATION, mark)), ...planned.before],
     steps: [...planStart({ workloads: stopped, named: [] }, []).steps, ...planned.steps],
     after: [...staying.flatMap((one) => annotation(one, PULLED, null)), ...planned.after],
     warnings: [
-      ...losses.map(trashNotice).map(aboutData),
       ...warnings.all(),
       ...foreign.map(orphanWarning),
       ...leftOut.map(leftOutText).map(difference),
@@ -233,7 +192,7 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
       ...planned.warnings,
     ],
   };
-  return { plan: withMoves(plan, moves), whole, translation, changes, policies, rerun: recreated };
+  return { plan, whole, translation, changes, policies, rerun: recreated };
 }
 
 /** Plans and executes with images that are resolved. The caller has the lock. Resolves with the whole translation. */
@@ -300,9 +259,7 @@ export async function up(unlocked: Session, source: Source, request: UpRequest):
       .importer?.(session)
       .run((claims) => source.translate({ ...observed, ...images, claims }), images.knownImages);
     // Builds and pulls take minutes, in which pods move and Jobs end.
-    const latest = await observe(client);
-    const facts = request.discardContainerData ? latest : await withTrashNodes(session, latest);
-    const whole = await deploy(session, source, request, facts, images);
+    const whole = await deploy(session, source, request, await observe(client), images);
     const part = partOf(whole, neededIn(whole, request));
     const live = [...(await client.running()), ...(await client.objects([INGRESSES]))];
     const pods = await client.pods();

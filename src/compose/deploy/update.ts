@@ -131,9 +131,7 @@ const createsSecret = (one: Operation) => one.type === 'apply' && one.object.kin
 export async function update(session: Session, plan: Plan, observed: Observed, request: UpdateRequest): Promise<void> {
   const { undo, target, inputs } = request;
   const operations = operationsOf(plan);
-  // The earlier version would come back without the data that was moved.
-  const movesData = operations.some(({ type }) => type === 'restore-claim');
-  const begun = movesData ? undefined : await continued(session, plan, observed);
+  const begun = await continued(session, plan, observed);
   const deployment = { ...deploymentOf(plan, observed, begun), target, inputs };
   const record = new DeploymentRecord(session, { phase: 'applying', point: begun?.progress.point });
   const point = await UpdatePoint.of(session, plan, observed, async (taken) => {
@@ -146,7 +144,7 @@ export async function update(session: Session, plan: Plan, observed: Observed, r
   try {
     // No pod uses them yet. They come first, so that the record cannot take their place in a quota.
     await rollout.perform(plan.before.filter(createsSecret));
-    await (needsRecord && !movesData ? record.open(deployment) : record.close());
+    await (needsRecord ? record.open(deployment) : record.close());
     await rollout.run();
   } catch (error) {
     if (plan.steps.length === 0) throw error;
@@ -154,7 +152,7 @@ export async function update(session: Session, plan: Plan, observed: Observed, r
     const baseline = baselineOf(deployment, observed);
     const writes = begun !== undefined || operations.some(({ type }) => type === 'apply');
     const failed = { deployment, baseline, isUpdate: writes && baseline.existing.some(isWorkload), error };
-    await afterFailure(session, record, failed, movesData ? 'never' : undo);
+    await afterFailure(session, record, failed, undo);
     await record.close();
     throw new ReportedError();
   }

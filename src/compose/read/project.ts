@@ -124,21 +124,12 @@ function withEnvFiles(service: Tree, lookup: Lookup, sources: Sources, options: 
   ]);
 }
 
-/** Marks a service whose `label_file` is missing. The labels that it has may lack a proxy's password. */
-export const LACKS_LABELS = 'x-lacks-labels';
-
-/** Earlier releases ignored `label_file`, so a missing one is no error. */
 function withLabelFiles(service: Tree, sources: Sources): Tree {
   const items = itemsOf(child(service, 'label_file'), 'label_file');
   const files = items.map((item) => ({ path: textOf(item, 'label_file'), from: item.at }));
   const at = items[0]?.at;
   const rest = without(service, 'label_file');
   if (!at) return rest;
-  const missing = files.find(({ path }) => !sources.isFile(path));
-  if (missing) {
-    sources.warn(missing.from, `${sources.shown(missing.path)} does not exist, so label_file has no effect`);
-    return withEntries(rest, [[LACKS_LABELS, { at, value: true }]]);
-  }
   const read = Array.from(
     sources.variables(files, () => undefined),
     ([name, value]) => [name, { at, value }] as const,

@@ -1,7 +1,7 @@
 /** Bind mounts: of a path of the machine, of a copy of the project's files, or of the claim of a project path. */
 import { posix } from 'node:path';
 import { BACKUP_ANNOTATION } from '../../api/backups/resources.js';
-import { COPIED_VOLUMES, DIRECTORY_MARK } from '../../api/skein/docker-annotations.js';
+import { COPIED_VOLUMES } from '../../api/skein/docker-annotations.js';
 import { isWindowsPath, nativePath } from '../windows-paths.js';
 import { attach, isMounted, type Placement } from './attach.js';
 import { present, type Context, type Draft } from './draft.js';
@@ -9,7 +9,7 @@ import type { Field } from './field.js';
 import { shortHash } from './names.js';
 import { noteFileOwners, noteOwner } from './owners.js';
 import { isOutside, placeOf, readableSkeleton, type Location, type ProjectDirectories } from './project-directories.js';
-import { getsEmptyDirectories, projectedFiles, readContent, readDirectory, type ProjectFile } from './project-files.js';
+import { projectedFiles, readContent, readDirectory, type ProjectFile } from './project-files.js';
 import { warnOfOtherDirectory, warnOfSharedDirectory } from './sharing.js';
 
 /** Empty directories are made only while a service has fewer mounts than this, because each takes one. */
@@ -78,18 +78,14 @@ function copiedMount(draft: Draft, mount: Field, directories: ProjectDirectories
   const outer = directories.around(path);
   if (outer)
     mount.warn(`${shown} is copied from this machine, and is not part of the volume ${directories.shown(outer.root)}`);
-  const copied = getsEmptyDirectories(draft)
-    ? files
-    : files.filter((one) => posix.basename(one.path) !== DIRECTORY_MARK);
-  if (copied.length < files.length) mount.warn('the copy gets empty directories and their modes only after skein down');
-  const source = projectedFiles(draft, copied, true);
+  const source = projectedFiles(draft, files, true);
   const volume = attach(draft, source, {
     ...placement,
     readOnly: true,
     ...present({ subPath: isFile ? name : undefined }),
   });
   draft.annotate(COPIED_VOLUMES, volume);
-  noteFileOwners(draft, volume, isFile ? posix.dirname(path) : path, copied);
+  noteFileOwners(draft, volume, isFile ? posix.dirname(path) : path, files);
 }
 
 function attachLocation(draft: Draft, origin: string, location: Location, placement: Placement, options?: Field): void {
@@ -156,7 +152,7 @@ export function addEmptyDirectories(
 ): void {
   const path = mount.get('source').required();
   const location = isOutside(draft.context, mount) ? undefined : directories.locate(path);
-  if (!location || !getsEmptyDirectories(draft)) return;
+  if (!location) return;
   for (const leaf of readableSkeleton(draft.context, path) ?? []) {
     const inner = directories.around(leaf);
     if (inner?.claimName !== location.claimName) continue;

@@ -2,7 +2,6 @@
 import { DESCRIPTION, DETAILS_KEY, MAX_NOTE_LENGTH, MEMBER } from '../../api/skein/compose-networks.js';
 import type { Description, Member } from '../../api/skein/compose-networks.js';
 import { DOCKER_SOCKET } from '../../api/skein/docker-annotations.js';
-import { LACKS_LABELS } from '../read/project.js';
 import { namespacesIn } from './docker-socket.js';
 import { present, type Draft } from './draft.js';
 import { EXPOSURE_ANNOTATION } from './exposure.js';
@@ -75,12 +74,11 @@ function memberOf(one: Described, { networks }: Membership): Member {
   };
 }
 
-/** The Services of an earlier release stay as they are unless the project uses any of this. */
 export function describeServices(all: readonly Described[], keepsHosts: boolean): void {
   const hasSocket = all.some(({ draft }) => draft.podAnnotations[DOCKER_SOCKET] !== undefined);
   for (const one of all) {
     const { service, objects, host, name, context } = one.draft;
-    const { isIsolated, translatesRoutes, keepsPods } = context.exposure;
+    const { isIsolated, translatesRoutes } = context.exposure;
     const membership = all.find(({ draft }) => draft === host) ?? one;
     const observers = namespacesIn(context.root.get('x-skein').get('observers'), context);
     const isSeen = hasSocket || observers.length > 0 || membership.networks.some(({ isShared }) => isShared);
@@ -91,13 +89,13 @@ export function describeServices(all: readonly Described[], keepsHosts: boolean)
       kept: keepsHosts,
     });
     const notes = {
-      [EXPOSURE_ANNOTATION]: marks.flatMap(([mark, applies]) => (applies && !keepsPods ? [mark] : [])).join(),
+      [EXPOSURE_ANNOTATION]: marks.flatMap(([mark, applies]) => (applies ? [mark] : [])).join(),
       [MEMBER]: isSeen || isIsolated || hasDirectNames(service) ? JSON.stringify(memberOf(one, membership)) : '',
       [DESCRIPTION]: isSeen ? JSON.stringify(descriptionOf(one, observers)) : '',
     };
     // Some of a service's labels might route to it without the password that the others set.
-    if (isSeen && (notes[DESCRIPTION].length > MAX_NOTE_LENGTH || service.has(LACKS_LABELS))) {
-      service.warn('no proxy finds it, because its labels are too long or its label_file is missing');
+    if (isSeen && notes[DESCRIPTION].length > MAX_NOTE_LENGTH) {
+      service.warn('no proxy finds it, because its labels are too long');
       notes[DESCRIPTION] = '';
     } else if (isSeen) notes[DESCRIPTION] = JSON.stringify(withSecret(one.draft, descriptionOf(one, observers)));
     const { metadata } = objects.find(({ kind, metadata }) => kind === 'Service' && metadata.name === name) ?? {};

@@ -1,7 +1,7 @@
 /**
  * Turns the host names that services give to Traefik and nginx-proxy into Ingresses. A proxy's rules can also be in its
- * files, its image and other projects, so this happens only if the user asks for it, and for the hosts that an earlier
- * release has published. Even then, a host is left out if a label shows that it is protected.
+ * files, its image and other projects, so this happens only if the user asks for it, and for the project's
+ * `keptHosts`. Even then, a host is left out if a label shows that it is protected.
  */
 import { isIP } from 'node:net';
 import { dns1123Subdomain } from '../../api/names.js';
@@ -183,7 +183,7 @@ export class Discovery {
   private readonly routes = new Map<string, FoundRoute[]>();
   private readonly proxies = new Set<string>();
 
-  /** Whether it keeps hosts of an earlier release published. */
+  /** Whether any of the project's `keptHosts` stays published. */
   readonly keepsHosts: boolean;
   private readonly isServed: boolean;
 

@@ -11,10 +11,8 @@ export interface Exposure {
   readonly isIsolated: boolean;
   /** Whether the user wants the host names for a proxy to become Ingresses. */
   readonly translatesRoutes: boolean;
-  /** The hosts that an earlier release published without being asked. */
+  /** The hosts that stay Ingresses without that wish, until the user gives `--routes`. */
   readonly keptHosts: readonly string[];
-  /** The pods are an earlier release's, and are not replaced just to join a network until the user makes a choice. */
-  readonly keepsPods?: boolean;
   /** The networks without a `name` that the user offers to other projects, by their keys. */
   readonly offered: readonly string[];
   /** Whether the user may add the namespace to shared networks. */

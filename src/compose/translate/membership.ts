@@ -1,7 +1,6 @@
 /** The networks that a service is on, and which of them it shares with other projects. */
 import { MAX_NETWORKS, networkLabel, type JoinedNetwork } from '../../api/skein/compose-networks.js';
 import { quote } from '../problems.js';
-import { isProxy } from './docker-socket.js';
 import { definitionOf, type Context, type Draft } from './draft.js';
 import { NETWORK_KINDS } from './exposure.js';
 import type { Field } from './field.js';
@@ -96,12 +95,7 @@ export function membershipOf(draft: Draft): Membership {
       ? named.map(([key, use]) => join(key, use))
       : [mode === 'bridge' && context.exposure.isIsolated ? defaultBridge(context) : join('default')];
   const shared = networks.filter(({ isShared }) => isShared);
-  if (!context.exposure.keepsPods || isProxy(service))
-    for (const { name } of shared) draft.podLabels[networkLabel(name)] = NETWORK_KINDS.other;
-  else if (shared.length > 0)
-    service.warn(
-      'it reaches isolated projects on its networks only after --isolate or --no-isolate, which replace its pods',
-    );
+  for (const { name } of shared) draft.podLabels[networkLabel(name)] = NETWORK_KINDS.other;
   const isInternal = networks.every((one) => one.isInternal);
   for (const { key } of isInternal ? networks : [])
     context.root

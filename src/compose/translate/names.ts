@@ -11,8 +11,6 @@ export const VERSION_ANNOTATION = 'compose.skein.dev/version';
 export const IMAGES_ANNOTATION = 'compose.skein.dev/images';
 /** On a workload: the name of the service's earlier Job, which was still running when this replaced it. */
 export const REPLACED_JOB_ANNOTATION = 'compose.skein.dev/replaced-job';
-/** On a workload: its mounts have the project's empty directories, which earlier releases left out. */
-export const EMPTY_DIRECTORIES_ANNOTATION = 'compose.skein.dev/empty-directories';
 /** On a claim: the project directories below its own that are mounted from it, as a JSON list. */
 export const DIRECTORIES_ANNOTATION = 'compose.skein.dev/directories';
 /** On a claim: the `UID:GID` of its project directories when it was made, as a JSON object by their paths in it. */

@@ -130,7 +130,7 @@ const placesWith = (paths: readonly string[], pods: readonly Pod[], areWritten =
     placesOf(pods.filter((pod) => overlap(paths, hostPathsOf(pod, areWritten)))),
   );
 
-/** A service that has left the files may be this one under its earlier name. 400d1ee9 recorded no homes. */
+/** A service that has left the files may be this one under its earlier name. */
 function nodesBeforeRenaming(draft: Draft, pods: readonly Pod[]): readonly string[] {
   const { model, disabled } = draft.context.project;
   const names = [...entriesOf(child(model, 'services'), 'services'), ...disabled].map(([key]) => objectName(key));

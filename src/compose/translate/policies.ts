@@ -22,10 +22,7 @@ function sharedPeer({ name, isGranted }: Network): NetworkPolicyPeer {
 }
 
 /** A project that is not isolated gets policies only where its own networks separate something. */
-export function addPolicies(
-  members: readonly Member[],
-  { project, root, exposure: { isIsolated, keepsPods } }: Context,
-): void {
+export function addPolicies(members: readonly Member[], { project, root, exposure: { isIsolated } }: Context): void {
   const attached = members.filter(({ draft }) => !draft.pod.hostNetwork);
   // Services of other profiles may be running from an earlier `up`.
   const others = Array.from(project.disabled, ([key, service]) => {
@@ -35,12 +32,7 @@ export function addPolicies(
   const own = attached.map(({ draft, networks }) => ({ name: draft.name, keys: networks.map(({ key }) => key) }));
   const everyone = [...own, ...others];
   if (!isIsolated)
-    root
-      .get('services')
-      .warn(
-        'other projects can reach ports that are not published; close them with --isolate',
-        keepsPods ? 'exposure' : 'difference',
-      );
+    root.get('services').warn('other projects can reach ports that are not published; close them with --isolate');
   for (const { draft, networks, isInternal, open, routed } of attached) {
     const values = everyone
       .filter(({ keys }) => networks.some(({ key }) => keys.includes(key)))

@@ -119,8 +119,8 @@ export class ProjectDirectories {
   }
 
   /**
-   * An unused claim that may belong to a directory inside `path`. 400d1ee9 recorded no directory, so only the claim's
-   * name indicates it.
+   * An unused claim that may belong to a directory inside `path`. One that was restored from the trash records
+   * no directory, so only its name indicates it.
    */
   unrecordedBelow(path: string): string | undefined {
     const prefix = `${objectName(posix.relative(this.context.project.directory, path))}-`.slice(0, 31);

@@ -1,6 +1,5 @@
 /** Files of the project as Secrets, and the volume that puts them together again. */
 import { posix } from 'node:path';
-import { isRecord } from '../../base/is-record.js';
 import { compareText } from '../../base/text-order.js';
 import { DIRECTORY_MARK, FILE_PART } from '../../api/skein/docker-annotations.js';
 import type { Deployment } from '../../api/types/apps-v1.js';
@@ -9,7 +8,6 @@ import { MAX_DEPTH } from '../read/budget.js';
 import { ciphertextWarning, sopsFormatOf } from '../read/sops-format.js';
 import type { Context, Draft } from './draft.js';
 import type { Field } from './field.js';
-import { EMPTY_DIRECTORIES_ANNOTATION, SERVICE_LABEL } from './names.js';
 
 /** Just below the 1 MiB that one object may hold. */
 const MAX_OBJECT_BYTES = 1_000_000;
@@ -98,15 +96,6 @@ export function readDirectory(
   walk('', 0);
   return found;
 }
-
-/** False for a service of an earlier release: to give them to it would replace its pod, and lose what that wrote. */
-export const getsEmptyDirectories = ({ context, selector }: Draft): boolean =>
-  (context.options.existing ?? [])
-    .filter(({ metadata }) => metadata.labels?.[SERVICE_LABEL] === selector[SERVICE_LABEL])
-    .every(
-      ({ metadata, spec }) =>
-        !(isRecord(spec) && spec['template']) || metadata.annotations?.[EMPTY_DIRECTORIES_ANNOTATION],
-    );
 
 export const needsParts = (content: Buffer): boolean => content.length > MAX_OBJECT_BYTES;
 

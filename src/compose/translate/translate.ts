@@ -3,6 +3,7 @@
  * translated, or named with its line in a warning or an error.
  */
 import type { KubeObject } from '../../api/object.js';
+import type { WholeDefinition } from '../../api/previous-release.js';
 import type { Files } from '../files.js';
 import { ComposeError, errorAt, quote, type Warn } from '../problems.js';
 import type { Project } from '../read/project.js';
@@ -46,7 +47,7 @@ const MAX_ERRORS = 20;
 
 export type { TranslateOptions };
 
-export interface ServicePlan {
+export interface ServicePlan extends WholeDefinition {
   /** The service's name in the file. The plan includes the services that share its network. */
   readonly name: string;
   readonly workload: KubeObject;
@@ -67,8 +68,6 @@ export interface ServicePlan {
   readonly unnamedPaths: readonly string[];
   /** Without a restart policy, Docker would leave the service stopped after a failure. */
   readonly hasRestartPolicy: boolean;
-  /** The hash of its definition as releases up to 0.5.0 noted it, which covered its commands and labels. */
-  readonly wholeDefinition?: string;
   /** Present only in a restored copy: what the service would share with the original. */
   readonly shared?: readonly string[];
 }

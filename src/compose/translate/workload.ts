@@ -1,4 +1,5 @@
 /** Which kind of workload runs a service's pods, and how they are replaced. */
+import { WORKLOAD_MARKS } from '../../api/previous-release.js';
 import { MAX_RESTARTS, RESTART } from '../../api/skein/docker-annotations.js';
 import { qualifiedName } from '../../api/names.js';
 import type { KubeObject } from '../../api/object.js';
@@ -9,8 +10,7 @@ import type { Draft } from './draft.js';
 import type { Field } from './field.js';
 import { isShownLabel } from './hidden-values.js';
 import { imageRecord } from './images.js';
-import { EMPTY_DIRECTORIES_ANNOTATION, IMAGES_ANNOTATION, shortHash, VERSION_ANNOTATION } from './names.js';
-import { getsEmptyDirectories } from './project-files.js';
+import { IMAGES_ANNOTATION, shortHash, VERSION_ANNOTATION } from './names.js';
 
 export interface Workload {
   readonly object: KubeObject;
@@ -109,7 +109,7 @@ export function workloadOf(draft: Draft): Workload {
   const notes = {
     ...annotationsOf(draft, ...members.map((one) => one.service.get('deploy').get('labels'))),
     ...images,
-    ...(getsEmptyDirectories(draft) && { [EMPTY_DIRECTORIES_ANNOTATION]: 'true' }),
+    ...WORKLOAD_MARKS,
   };
   if (isJob) {
     template.spec.restartPolicy = 'Never';

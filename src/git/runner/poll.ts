@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { matchesWildcard } from '../../base/wildcards.js';
 import { shortHash } from '../../api/skein/compose-names.js';
-import { RUNNER_LEVEL, TAGS, type GitSettings, type GitStatus } from '../../api/skein/git-sources.js';
+import { TAGS, type GitSettings, type GitStatus } from '../../api/skein/git-sources.js';
 import type { Clock } from '../../base/clock.js';
 import { HttpClient } from '../../client/http-client.js';
 import { DeployError } from '../../compose/deploy/environment.js';
@@ -64,10 +64,7 @@ export const hashOf = (listing: Listing): string =>
 
 /** Whether a run is needed even if no branch has changed. */
 export const isDue = ({ sync }: GitSettings, status: GitStatus, nowMs: number): boolean =>
-  status.seen === undefined ||
-  status.level !== RUNNER_LEVEL ||
-  status.sync !== sync.number ||
-  nowMs >= (status.dueMs ?? Infinity);
+  status.seen === undefined || status.sync !== sync.number || nowMs >= (status.dueMs ?? Infinity);
 
 /** A server that refuses or limits requests is asked less often, the longer that lasts. A `sync` still asks at once. */
 export function pauseMs({ intervalMs }: GitSettings, { failure }: GitStatus, nowMs: number): number {

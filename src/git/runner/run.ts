@@ -1,7 +1,8 @@
 /** One run: it brings the source's projects or previews up to date with the repository. It may end at any point. */
 import { oneLine } from '../../api/problems/text.js';
 import { objectName } from '../../api/skein/compose-names.js';
-import { RUNNER_LEVEL, slotsOf, type GitNeeds, type GitSettings, type GitStatus } from '../../api/skein/git-sources.js';
+import { RUNNER_ANNOUNCEMENT } from '../../api/previous-release.js';
+import { slotsOf, type GitNeeds, type GitSettings, type GitStatus } from '../../api/skein/git-sources.js';
 import { sameJson } from '../../base/same-json.js';
 import { ComposeError } from '../../compose/problems.js';
 import type { Project } from '../../compose/read/project.js';
@@ -178,7 +179,7 @@ function failureOf(run: Run, cause: unknown): GitStatus['failure'] {
 async function perform(run: Run, hasCrashed: boolean): Promise<void> {
   const { settings, status, keys, clock } = run;
   const listing = await poll(settings, status.current, keys, clock);
-  const answered = { sync: settings.sync.number, level: RUNNER_LEVEL };
+  const answered = { sync: settings.sync.number, ...RUNNER_ANNOUNCEMENT };
   if (listing instanceof RepositoryError) {
     // Only the time of successful listings counts toward the removal of a preview.
     const deployments = status.current.deployments.map((one) => ({ ...one, missingSinceMs: undefined }));

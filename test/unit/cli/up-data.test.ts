@@ -16,7 +16,7 @@ import {
   STATEFULSETS,
 } from '../../../src/api/resource.js';
 import { systemClock, type Clock } from '../../../src/base/clock.js';
-import { ONE_OFF_LABEL, PROJECT_LABEL } from '../../../src/compose/translate/names.js';
+import { ONE_OFF_LABEL, ORIGIN_ANNOTATION, PROJECT_LABEL } from '../../../src/compose/translate/names.js';
 import { startCluster, type TestCluster } from '../../integration/apiserver/cluster.js';
 import { translated, type Json } from '../compose/project.js';
 import { skein } from './terminal.js';
@@ -92,14 +92,15 @@ describe('the data of a Compose project on an API server', function () {
     return skein(args, { env: { SKEIN_DATA_DIR: dir }, clock });
   }
 
-  /** The service `old` as 400d1ee9 left it: running, and without a record of its image. */
+  /** The service `old` of these files: running, and without a record of its image. */
   async function runEarlier(image: string, services = `{old: {image: ${image}}}`): Promise<void> {
     await cluster.client.create(NODES, { metadata: { name: 'h1' } });
     const workload = translated(`services: ${services}`, {}, { namespace }).workload(services.slice(1).split(':')[0]!);
     for (const volume of workload.spec.template.spec.volumes ?? [])
       if (volume.name === 'old-anonymous') Object.assign(volume, { persistentVolumeClaim: undefined, emptyDir: {} });
     const kind = workload.kind === 'Deployment' ? DEPLOYMENTS : STATEFULSETS;
-    await cluster.client.create(kind, { ...workload, metadata: { ...workload.metadata, annotations: {} } });
+    const annotations = { [ORIGIN_ANNOTATION]: JSON.stringify({ directory: dir }) };
+    await cluster.client.create(kind, { ...workload, metadata: { ...workload.metadata, annotations } });
     const { metadata, spec } = workload.spec.template;
     const wanted: Json = { metadata: { ...metadata, namespace, name: 'old' }, spec: { ...spec, nodeName: 'h1' } };
     const pod = await cluster.client.create(PODS, wanted);
@@ -153,6 +154,24 @@ describe('the data of a Compose project on an API server', function () {
       assert.deepEqual((await cluster.client.list(DEPLOYMENTS, { namespace })).items, before.items);
     });
   }
+
+  it('is not deleted by up with a container whose changed image was not read', async () => {
+    await runEarlier('db');
+    const record = { old: { reference: 'plain', id: 'plain', settings: { Volumes: [] } } };
+    const annotations = { 'compose.skein.dev/images': JSON.stringify(record) };
+    await cluster.client.patch(DEPLOYMENTS, namespace, 'old', 'merge', { metadata: { annotations } });
+    const { code, err } = await cli('up --timeout 3s --accept', 'services: {old: {image: db}}');
+    assert.match(err, /^error: old: what it wrote to \/rows is only in its container/);
+    assert.deepEqual([code, await deployments()], [1, ['old']]);
+  });
+
+  it('stays in a service of unknown files that these files do not have', async () => {
+    await runEarlier('plain');
+    const metadata = { annotations: { [ORIGIN_ANNOTATION]: null } };
+    await cluster.client.patch(DEPLOYMENTS, namespace, 'old', 'merge', { metadata });
+    assert.match((await cli('down', 'services: {new: {image: plain}}')).err, /old was deployed from other files/);
+    assert.deepEqual(await deployments(), ['old']);
+  });
 
   it('does not hold up down if the image has no VOLUME', async () => {
     await runEarlier('plain');

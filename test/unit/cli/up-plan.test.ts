@@ -515,8 +515,12 @@ describe('the plan of a Compose command', function () {
           // The objects were recorded with this mode. That of a checkout depends on its umask.
           chmodSync(join(stage.dir, place, 'dump.txt'), 0o644);
           stage.history = [];
-          if (place === 'first') assert.match((await cli('up', place)).err, /worker loses what it wrote to its copy/);
-          const text = await must('up --accept', place);
+          // The first release gave bare and nested no claim for their VOLUMEs.
+          const up = release === '400d1ee9' ? 'up app worker' : 'up';
+          if (up !== 'up')
+            assert.match((await cli('up --accept', place)).err, /^error: bare: .* only in its container/m);
+          if (place === 'first') assert.match((await cli(up, place)).err, /worker loses what it wrote to its copy/);
+          const text = await must(`${up} --accept`, place);
           // The writable file gets a claim, which must be on the machine of the Job's other claims.
           // The other services are replaced once, because their commands go into Secrets.
           const services = ['app', ...(release === '400d1ee9' ? [] : ['bare', 'nested']), 'worker'];
@@ -536,6 +540,7 @@ describe('the plan of a Compose command', function () {
           JSON.parse((await list(JOBS))[0].metadata.annotations['compose.skein.dev/origin']).definition,
           'c45ce7b866',
         );
+        if (release === '400d1ee9') await must('up --discard-container-data', 'moved');
         assert.equal(await effectOf('up', 'moved', { PASSWORD: 'second' }), '+restore');
         writeFileSync(join(stage.dir, 'moved/dump.txt'), 'new');
         assert.match(await effectOf('up', 'moved', { PASSWORD: 'second' }), /\+restore/);

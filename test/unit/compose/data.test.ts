@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { imageReportText, imageSettingsOf, parseImageReport } from '../../../src/api/skein/image-settings.js';
 import { isOutdatedClaim } from '../../../src/compose/deploy/changes.js';
-import { heldServices, withoutHeld } from '../../../src/compose/deploy/container-data.js';
 import { knownAfter, outcomeOf, planInspections } from '../../../src/compose/deploy/inspection.js';
 import { byPreference, ownNodeIn } from '../../../src/compose/deploy/machines.js';
 import { summaryOf } from '../../../src/compose/deploy/summary.js';
@@ -234,36 +233,6 @@ describe("a Compose project's data", () => {
         assert.match(result.warnings.join(), /order: the old pod stops first, .* \/srv\/store\/data/);
       }
       assert.equal(db(`scale: 2, ${order}`).workload('db').kind, 'Deployment');
-    });
-
-    it('is not discarded with a container whose changed image was not read', () => {
-      const text = 'services: {db: {image: "db:2"}}';
-      const live = translated(text, {}, { knownImages: imagesWith({ db: {} }) });
-      const read = new Map([['db', { ...knownImages.get('db')!, reference: 'db:2' }]]);
-      const now = translated(text, {}, { knownImages: read });
-      const held = heldServices(now.translation, live.objects, [podOn(live, 'db', 'h1')]);
-      assert.deepEqual(held[0]?.paths, ['/srv/store/data']);
-    });
-
-    it("is assumed in an earlier release's container whose image cannot be read", () => {
-      const now = translated('services: {db: {image: db}}');
-      const earlier = { ...now.workload('db'), metadata: { ...now.workload('db').metadata, annotations: {} } };
-      const held = (live: Json) => heldServices(now.translation, [live], [podOn(now, 'db', 'h1')]).length;
-      assert.deepEqual([held(earlier), held(now.workload('db'))], [1, 0]);
-    });
-
-    it('is not discarded with a container that was started without such a claim', () => {
-      const old = translated('services: {db: {image: db}}');
-      const held = (now: Result, live = old, pods = [podOn(old, 'db', 'h1')]) =>
-        heldServices(now.translation, live.objects, pods);
-      assert.deepEqual(
-        held(db()).map(({ paths, isChanged }) => [paths, isChanged]),
-        [[['/srv/store/data'], false]],
-      );
-      assert.equal(held(db('command: other'))[0]?.isChanged, true);
-      const { services, claims } = withoutHeld(db().translation, held(db()));
-      assert.deepEqual([services, claims], [[], []]);
-      assert.deepEqual([held(db(), old, []), held(db('command: other'), db())], [[], []]);
     });
   });
 

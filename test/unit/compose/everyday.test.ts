@@ -66,6 +66,10 @@ describe('an everyday Compose file', () => {
     assert.deepEqual([b, c], ['3', '2x']);
   });
 
+  it('refuses a missing label_file, which may have held the password of a route', () => {
+    assert.throws(() => translated(app('label_file: labels')), /labels.* does not exist/);
+  });
+
   it('replaces no pod when a volume becomes external', () => {
     const services = 'services: {app: {image: a, volumes: [data:/a]}, db: {image: a, volumes: [data:/a, ledger:/b]}}';
     const file = (isExternal: boolean) => `${services}\nvolumes: {data: , ledger: {external: ${isExternal}}}`;
@@ -101,20 +105,6 @@ describe('an everyday Compose file', () => {
       } finally {
         await rm(root, { recursive: true });
       }
-    });
-
-    it('leaves the pod of an earlier release as it is, at every up', () => {
-      const plain = translated(copied, { 'site/a': 'a' });
-      const after = (workload: Json) =>
-        translated(copied, { 'site/a': 'a', 'site/cache/.keep': '' }, { existing: [workload] });
-      const current = plain.workload('app');
-      const first = after({ ...current, metadata: { ...current.metadata, annotations: {} } });
-      assert.deepEqual(
-        [first.pod('app'), after(first.workload('app')).pod('app')],
-        [plain.pod('app'), plain.pod('app')],
-      );
-      assert.match(first.warnings.join(), /only after skein down/);
-      assert.notDeepEqual(after(current).pod('app'), plain.pod('app'));
     });
 
     it('has them in a volume, with the same pod at the next up', () => {

@@ -1,4 +1,4 @@
-/** A project is never more exposed than in Docker, and one of an earlier release keeps its reach. */
+/** A project is never more exposed than in Docker, and an open one keeps its reach. */
 import assert from 'node:assert/strict';
 import { unmetNeeds } from '../../../src/compose/deploy/checks.js';
 import { choicesOf, chosenExposure } from '../../../src/compose/deploy/exposure.js';
@@ -59,7 +59,7 @@ describe('the exposure of a Compose project', () => {
     assert.deepEqual([refusals('192.0.2.7'), refusals('192.0.2.1', ['192.0.2.7'])], [[], []]);
   });
 
-  it("keeps an earlier release's hosts, also once it is isolated, and adds none", () => {
+  it('keeps its kept hosts, also once it is isolated, and adds none', () => {
     const result = project({ proxy, panel, blog: routed('blog.test') }, {}, { ...EARLIER, isIsolated: true });
     assert.deepEqual([hosts(result), balancers(result)], [['panel.test'], []]);
     assert.deepEqual(choicesOf(result.objects)?.keptHosts, ['panel.test']);
@@ -116,24 +116,11 @@ describe('the exposure of a Compose project', () => {
     assert.deepEqual([ingress.from.length, ingress.ports], [1, [{ port: 3, protocol: 'TCP' }]]);
   });
 
-  it('stays open after an earlier release, and says how to close it', () => {
+  it('stays open if it was, and says how to close it', () => {
     const open = project({ panel }, {}, EARLIER);
     assert.deepEqual([open.all('NetworkPolicy'), choicesOf(open.objects)?.isIsolated], [[], false]);
     assert.match(open.warnings.join(), /close them with --isolate/);
     assert.equal(choicesOf(project({ panel }).objects)?.isIsolated, true);
-  });
-
-  it("replaces an earlier release's pods for a shared network only once the user has chosen", () => {
-    const earlier = { ...NEW_PROJECT, isIsolated: false, keepsPods: true };
-    const outcomes = [{}, { isolate: false }].map((flags) => {
-      const result = project({ panel }, { networks: { default: { name: 'edge' } } }, chosenExposure(flags, earlier));
-      const { labels } = result.workload('panel').spec.template.metadata;
-      return [labels['networks.skein.dev/edge'], choicesOf(result.objects)?.keepsPods];
-    });
-    assert.deepEqual(outcomes, [
-      [undefined, true],
-      ['member', false],
-    ]);
   });
 
   it("publishes no port of an internal network, nor of another project's", () => {

@@ -76,7 +76,7 @@ export class OneOffSession {
           `Warning: ${printable(error.message)}; output may be missing. Waiting for the command.\n`,
         );
       } else if (error.code === 401 || error.code === 403) throw error;
-      // A kubelet of an earlier release attaches only to a running container.
+      // An upstream kubelet attaches only to a running container.
       else if (statusOf(pod)?.state?.terminated) await this.printLog();
       else if (hasStarted(pod) && this.isLate()) throw error;
       else return false;
