@@ -14,6 +14,7 @@ import { CliError, systemText } from '../failure.js';
 import { buildBeside, holderOf, untilRunning, type BuildDeps, type Builder } from '../../compose/images/node-build.js';
 import type { Pushed } from '../../compose/images/push.js';
 import { printable } from '../printers/printable.js';
+import { poll } from '../../base/poll.js';
 import { diskBuildFiles } from './build-context.js';
 import type { BuildFlags } from './build-flags.js';
 import type { DeployedProject } from './operations/deployed.js';
@@ -64,15 +65,16 @@ function planOf(service: string, project: Project, again: BuildFlags['again']): 
 /** A node runs one build at a time. */
 async function whenFree(deps: BuildDeps, builder: Builder & { pod: Pod }, repository: Repository, plan: BuildPlan) {
   const { clock, log } = deps;
-  const deadlineMs = clock.monotonicMs() + builder.timeoutMs;
-  for (let said = ''; ; await clock.sleep(RETRY_MS)) {
+  let said = '';
+  return poll(clock, RETRY_MS, builder.timeoutMs, async (isLate) => {
     try {
       return await buildBeside(deps, builder, repository, plan);
     } catch (error) {
-      if (!(error instanceof ApiError && error.code === 429) || clock.monotonicMs() > deadlineMs) throw error;
+      if (!(error instanceof ApiError && error.code === 429) || isLate()) throw error;
       if (said !== error.message) log(`${plan.service}: waiting: ${(said = error.message)}\n`);
+      return undefined;
     }
-  }
+  });
 }
 
 export async function buildOnNode(

@@ -15,6 +15,7 @@ import {
   type GitSettings,
   type GitStatus,
 } from '../../api/skein/git-sources.js';
+import { poll } from '../../base/poll.js';
 import { printable } from '../../base/printable.js';
 import { sameJson } from '../../base/same-json.js';
 import { unless } from '../../compose/deploy/project-client.js';
@@ -89,11 +90,14 @@ async function reach(
     status = await follower.answerTo(await source.request({ hostKey }));
   }
   const lacksKey = () => protocol === 'ssh' && status.failure?.reason === 'Denied';
-  if (lacksKey())
+  if (lacksKey()) {
     stdout.write(`Waiting until the repository has the deploy key (${printable(status.failure?.message ?? '')}).\n`);
-  for (const deadlineMs = clock.monotonicMs() + KEY_WAIT_MS; lacksKey() && clock.monotonicMs() < deadlineMs;) {
-    await clock.sleep(Math.min(settings.intervalMs, KEY_RETRY_MS));
-    status = await (settings.intervalMs > KEY_RETRY_MS ? follower.answerTo(await source.request()) : follower.print());
+    await poll(clock, Math.min(settings.intervalMs, KEY_RETRY_MS), KEY_WAIT_MS, async (isLate) => {
+      status = await (settings.intervalMs > KEY_RETRY_MS
+        ? follower.answerTo(await source.request())
+        : follower.print());
+      return !lacksKey() || isLate() || undefined;
+    });
   }
   if (!status.failure) return status;
   throw new CliError(

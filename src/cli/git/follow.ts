@@ -3,6 +3,7 @@ import { ApiError, isForbidden } from '../../api/errors.js';
 import { isReady } from '../../api/readiness.js';
 import { PODS } from '../../api/resource.js';
 import { type GitSettings, type GitStatus } from '../../api/skein/git-sources.js';
+import { poll } from '../../base/poll.js';
 import { printable } from '../../base/printable.js';
 import { unless } from '../../compose/deploy/project-client.js';
 import type { CliContext } from '../context.js';
@@ -53,7 +54,9 @@ export class Follower {
   async answerTo({ sync }: GitSettings): Promise<GitStatus> {
     const { source, context } = this;
     const { clock } = context;
-    for (let seenMs = clock.monotonicMs(); clock.monotonicMs() - seenMs < ABSENT_MS; await clock.sleep(FOLLOW_MS)) {
+    let seenMs = clock.monotonicMs();
+    const answer = await poll(clock, FOLLOW_MS, Infinity, async () => {
+      if (clock.monotonicMs() - seenMs >= ABSENT_MS) return 'absent';
       try {
         const status = await this.print();
         if (status.sync >= sync.number) return status;
@@ -62,7 +65,9 @@ export class Follower {
       } catch (error) {
         if (!(error instanceof ApiError) || error.code < 500) throw error;
       }
-    }
+      return undefined;
+    });
+    if (answer !== 'absent') return answer;
     await printProblems(source.client, source.namespace, context);
     throw new CliError(`the runner is not running; see skein get pods -n ${source.namespace}`);
   }

@@ -11,6 +11,7 @@ import {
 } from '../../api/skein/blocked-ports.js';
 import { isPublished } from '../../api/skein/port-scope.js';
 import type { Event, Node, Pod } from '../../api/types/core-v1.js';
+import { poll } from '../../base/poll.js';
 import { printable } from '../../base/printable.js';
 import { sameJson } from '../../base/same-json.js';
 import { compareText } from '../../base/text-order.js';
@@ -68,12 +69,12 @@ export async function checkPorts(
   const isChanged = ({ metadata, spec }: Stored) =>
     !before.some((one) => one.metadata.uid === metadata.uid && sameJson(one.spec, spec));
   if (before.length > 0 && services.some(isChanged)) await clock.sleep(REPORT_MS);
-  for (const deadlineMs = clock.monotonicMs() + RELEASE_MS; ; await clock.sleep(POLL_MS)) {
-    const [nodes, events] = await Promise.all([client.nodes(), client.everyOf(EVENTS)]);
-    const taken = portsInUse(nodes, events, owners);
-    if (taken.length > 0 && clock.monotonicMs() < deadlineMs) continue;
-    for (const line of closedPortWarnings(nodes ?? [], new Set(owners.map(keyOf))))
-      report.warning(`Warning: ${printable(line)}\n`);
-    return refuse(taken.map((text) => `${printable(text)}; publish another port, or stop that program`));
-  }
+  const { nodes, taken } = await poll(clock, POLL_MS, RELEASE_MS, async (isLate) => {
+    const [all, events] = await Promise.all([client.nodes(), client.everyOf(EVENTS)]);
+    const used = portsInUse(all, events, owners);
+    return used.length === 0 || isLate() ? { nodes: all, taken: used } : undefined;
+  });
+  for (const line of closedPortWarnings(nodes ?? [], new Set(owners.map(keyOf))))
+    report.warning(`Warning: ${printable(line)}\n`);
+  refuse(taken.map((text) => `${printable(text)}; publish another port, or stop that program`));
 }

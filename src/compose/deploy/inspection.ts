@@ -7,6 +7,7 @@ import { IMAGE_INSPECTED, INSPECT_IMAGE, parseImageReport, type ImageReport } fr
 import { isReady, NOT_ANSWERING, readyCondition } from '../../api/readiness.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
 import type { Container, Pod, PodSpec } from '../../api/types/core-v1.js';
+import { poll } from '../../base/poll.js';
 import { safeSuffix } from '../../base/random.js';
 import { sameJson } from '../../base/same-json.js';
 import { present } from '../translate/draft.js';
@@ -240,7 +241,8 @@ export async function inspectImages(
         report.progress(`${service}: pulling ${printable(reference.split('@', 1)[0] ?? '')}\n`);
       for (const spec of inspection.specs) await start(inspection, spec);
     }
-    for (const startMs = clock.monotonicMs(); waiting.size > 0; await clock.sleep(POLL_MS)) {
+    await poll(clock, POLL_MS, timeoutMs, async (isLate) => {
+      if (waiting.size === 0) return true;
       const pods = await client.pods();
       const nowMs = clock.monotonicMs();
       // A pod that this loop starts is not among `pods`.
@@ -265,7 +267,7 @@ export async function inspectImages(
         const isRefused = outcome.type === 'unscheduled' && outcome.refusal && nowMs - sinceMs >= SCHEDULING_MS;
         const isPending = outcome.type === 'waiting' || (outcome.type === 'unscheduled' && !isRefused);
         const isInVain = inspection.isOptional === true && isLost(node, pods);
-        if (isPending && !isInVain && nowMs - startMs <= timeoutMs) continue;
+        if (isPending && !isInVain && !isLate()) continue;
         const failure = failureOf(inspection, outcome, pod?.spec?.nodeName, client.namespace);
         if (failure && !inspection.isOptional) throw failure;
         // An image that already runs is only labeled wrongly.
@@ -280,7 +282,8 @@ export async function inspectImages(
         if (outcome.type === 'read') known.set(service, knownAfter(inspection, outcome.report, before.get(service)));
         waiting.delete(name);
       }
-    }
+      return undefined;
+    });
   } finally {
     for (const pod of await client.pods()) if (own.has(pod.metadata.name)) await client.discard(pod);
   }

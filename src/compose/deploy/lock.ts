@@ -6,6 +6,7 @@
 import type { Stored } from '../../api/object.js';
 import { ApiError, isNotFound } from '../../api/errors.js';
 import type { ConfigMap } from '../../api/types/core-v1.js';
+import { poll } from '../../base/poll.js';
 import { printable } from '../../base/printable.js';
 import { safeSuffix } from '../../base/random.js';
 import { objectName } from '../translate/names.js';
@@ -21,29 +22,29 @@ async function acquire({ client, clock, random, report, owner, timeoutMs }: Sess
   const data = { token: safeSuffix(random, 10), command, owner: owner.id };
   const metadata = { name: `${objectName(client.project)}.lock`, namespace: client.namespace };
   const wanted: ConfigMap = { apiVersion: 'v1', kind: 'ConfigMap', metadata, data };
-  const deadlineMs = clock.monotonicMs() + timeoutMs + ABANDONED_MS;
   let seen: { version: string | undefined; sinceMs: number } | undefined;
-  for (;;) {
+  const attempt = async (isLate: () => boolean): Promise<{ held?: Stored & ConfigMap } | undefined> => {
     let held: (Stored & ConfigMap) | undefined = await client.find(wanted);
     try {
       held ??= await client.createOrFind(wanted);
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
       if (!isNotFound(error)) report.warning(`Warning: the project is not locked: ${printable(error.message)}\n`);
-      return undefined;
+      return {};
     }
-    if (!held) continue;
-    if (held.data?.['token'] === data.token) return held;
+    if (!held) return attempt(isLate);
+    if (held.data?.['token'] === data.token) return { held };
     const [version, nowMs] = [held.metadata.resourceVersion, clock.monotonicMs()];
     const other = `another skein ${printable(held.data?.['command'] ?? '')} of this project`;
     const hasEnded = owner.hasEnded(held.data?.['owner'] ?? '');
     if (!seen && !hasEnded) report.warning(`Waiting for ${other}.\n`);
     if (!seen || seen.version !== version) seen = { version, sinceMs: nowMs };
     const isAbandoned = hasEnded || nowMs - seen.sinceMs >= ABANDONED_MS;
-    if (isAbandoned && !held.metadata.deletionTimestamp && (await client.discard(held, true))) continue;
-    if (nowMs > deadlineMs) throw new DeployError(`timed out while waiting for ${other}`);
-    await clock.sleep(POLL_MS);
-  }
+    if (isAbandoned && !held.metadata.deletionTimestamp && (await client.discard(held, true))) return attempt(isLate);
+    if (isLate()) throw new DeployError(`timed out while waiting for ${other}`);
+    return undefined;
+  };
+  return (await poll(clock, POLL_MS, timeoutMs + ABANDONED_MS, attempt)).held;
 }
 
 /** `work` gets a session whose writes fail once another command has the lock. */

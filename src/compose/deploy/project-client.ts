@@ -13,6 +13,7 @@ import { pathOf, type HttpClient } from '../../client/http-client.js';
 import { isUnreachable } from '../../client/http-connection.js';
 import { KINDS, resourceOf, WORKLOADS } from '../translate/kinds.js';
 import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL } from '../translate/names.js';
+import { poll } from '../../base/poll.js';
 import { printable } from '../../base/printable.js';
 import { DeployError } from './environment.js';
 import { copyImages } from './image-copies.js';
@@ -282,7 +283,6 @@ export class ProjectClient {
 
   /** Deletes exactly these objects, not later ones of the same name, and waits until they and their pods are gone. */
   async remove(objects: readonly Stored[], timeoutMs: number): Promise<void> {
-    const deadlineMs = this.clock.monotonicMs() + timeoutMs;
     for (const object of objects) {
       const { name, uid } = object.metadata;
       const options = {
@@ -293,13 +293,16 @@ export class ProjectClient {
         unless((error) => isNotFound(error) || isConflict(error)),
       );
     }
-    for (const object of objects) {
-      while ((await this.find(object))?.metadata.uid === object.metadata.uid) {
-        if (this.clock.monotonicMs() > deadlineMs)
+    const left = new Set(objects);
+    await poll(this.clock, POLL_MS, timeoutMs, async (isLate) => {
+      for (const object of left) {
+        if ((await this.find(object))?.metadata.uid !== object.metadata.uid) left.delete(object);
+        else if (isLate())
           throw new DeployError(`timed out while ${object.kind} ${object.metadata.name} is being deleted`);
-        await this.clock.sleep(POLL_MS);
+        else return undefined;
       }
-    }
+      return true;
+    });
   }
 
   private async list<T extends KubeObject>(kind: resources.ResourceRef<T>): Promise<readonly Stored<T>[]> {

@@ -1,8 +1,8 @@
 /** Carries out a plan: each step when those that it depends on are ready, until all are healthy or one fails. */
-import { poll } from '../../base/poll.js';
 import { asHealthCheck } from '../../api/problems/problem.js';
 import type { KubeObject, Stored } from '../../api/object.js';
 import type { Pod, Service } from '../../api/types/core-v1.js';
+import { poll } from '../../base/poll.js';
 import { printable } from '../../base/printable.js';
 import type { Condition } from '../translate/dependencies.js';
 import { identityOf } from '../translate/translate.js';
@@ -66,7 +66,7 @@ export class Rollout {
     if (steps.length === 0 && removed.some(isWorkload)) await rememberRemoved(this.client, this.observed, removed);
     await this.perform(before);
     if (steps.length === 0) return;
-    for (;;) {
+    await poll(clock, POLL_MS, deadlineMs - clock.monotonicMs(), async (isLate) => {
       for (const step of steps)
         if (!this.judges.has(step.name) && this.awaitedBy(step).length === 0) await this.start(step);
       const [objects, pods] = await Promise.all([this.client.running(), this.client.pods()]);
@@ -74,13 +74,13 @@ export class Rollout {
       for (const service of steps) await this.observe(service, objects, pods);
       const areAddressed = await this.checkAddresses(objects);
       const late = steps.find(({ name }) => this.progress.get(name)?.stage !== 'done');
-      if (!late && areAddressed) return;
-      if (late && clock.monotonicMs() > deadlineMs) {
+      if (!late && areAddressed) return true;
+      if (late && isLate()) {
         const { text = 'starting', pod } = this.progress.get(late.name) ?? {};
         throw await this.failure(late.name, late.workload, { stage: 'failed', text: `timed out (${text})`, pod });
       }
-      await clock.sleep(POLL_MS);
-    }
+      return undefined;
+    });
   }
 
   private awaitedBy({ dependencies }: Step): string[] {

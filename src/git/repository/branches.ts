@@ -1,5 +1,6 @@
 /** Connects to a repository, and lists its branches. An idle runner loads no more of Git than this. */
-import type { Clock } from '../../base/clock.js';
+import { once } from 'node:events';
+import { withTimeout, type Clock } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
 import { notGit, packets, parseAddress, refused, RepositoryError, type Remote, type UploadPack } from './remote.js';
 
@@ -34,11 +35,13 @@ export async function withUploadPack<T>(
   const address = parseAddress(remote.url);
   const { openUploadPack } = await (address.protocol === 'ssh' ? import('./ssh.js') : import('./https.js'));
   const ended = new AbortController();
-  const late = clock
-    .sleep(timeoutMs, ended.signal)
-    .then(() => Promise.reject(new Error(`timed out after ${timeoutMs / 1_000} s`)));
   try {
-    return await Promise.race([openUploadPack(address, remote, ended.signal).then(work), late]);
+    return await withTimeout(clock, timeoutMs, (signal) => {
+      const late = once(signal, 'abort').then(() =>
+        Promise.reject(new Error(`timed out after ${timeoutMs / 1_000} s`)),
+      );
+      return Promise.race([openUploadPack(address, remote, ended.signal).then(work), late]);
+    });
   } catch (error) {
     if (error instanceof RepositoryError) throw error;
     throw new RepositoryError('Unreachable', `${address.host}: ${connectionText(error)}`);

@@ -2,6 +2,7 @@
  * Lets one runner of a source write at a time. Only a majority of the peers writes a Lease, so a runner that is cut off
  * stops. A waiter measures the holder's silence on its own clock. A request that is already under way is not recalled.
  */
+import { poll } from '../../base/poll.js';
 import { isAlreadyExists, isConflict } from '../../api/errors.js';
 import { LEASES } from '../../api/resource.js';
 import { RUNNER } from '../../api/skein/git-sources.js';
@@ -32,21 +33,21 @@ async function acquire(source: GitSource, holder: Holder): Promise<void> {
   const { client, namespace } = source;
   const { clock } = holder;
   let seen = { version: '', sinceMs: 0 };
-  for (; ; await clock.sleep(RETRY_MS)) {
+  await poll(clock, RETRY_MS, Infinity, async () => {
     const lease = await source.find(LEASES, namespace, RUNNER);
     const version = lease?.metadata.resourceVersion ?? '';
     if (version !== seen.version) seen = { version, sinceMs: clock.monotonicMs() };
-    if (lease?.spec?.holderIdentity && clock.monotonicMs() - seen.sinceMs < TAKEOVER_MS) continue;
+    if (lease?.spec?.holderIdentity && clock.monotonicMs() - seen.sinceMs < TAKEOVER_MS) return undefined;
     const spec = specOf(holder);
     try {
-      await (lease
+      return await (lease
         ? client.update(LEASES, { ...lease, spec })
         : client.create(LEASES, { metadata: { namespace, name: RUNNER }, spec }));
-      return;
     } catch (error) {
       if (!isConflict(error) && !isAlreadyExists(error)) throw error;
+      return undefined;
     }
-  }
+  });
 }
 
 /** `work` awaits `confirm` before each write. */
