@@ -6,7 +6,7 @@ import { createEventRecorder } from '../client/event-recorder.js';
 import type { Stored } from '../api/object.js';
 import type { Node } from '../api/types/core-v1.js';
 import { hasIpv6, isFreePort } from '../node/ingress/free-port.js';
-import { haproxyDirectories } from '../node/ingress/haproxy-process.js';
+import { haproxyDirectory } from '../node/ingress/haproxy-process.js';
 import { IngressProxy } from '../node/ingress/ingress-proxy.js';
 import type { EndpointHosts } from '../node/proxy/host-endpoints.js';
 import type { AgentConfig } from './config.js';
@@ -43,7 +43,6 @@ export async function createIngress(deps: NodeDeps, settings: IngressSettings): 
   if (config.ingressProxyProtocol && !config.ingressTrustedProxies?.length) {
     deps.log.warn('ingressProxyProtocol has no effect without ingressTrustedProxies');
   }
-  const directories = haproxyDirectories(config.dataDir);
   const events = createEventRecorder(deps, { component: 'skein-ingress' });
   return new IngressProxy(
     {
@@ -57,7 +56,7 @@ export async function createIngress(deps: NodeDeps, settings: IngressSettings): 
     {
       nodeName,
       reservedPorts: machinePorts(config),
-      ...directories,
+      directory: haproxyDirectory(config.dataDir),
       ipv6: hasIpv6(),
       httpPort: config.ingressHttpPort,
       httpsPort: config.ingressHttpsPort,

@@ -9,7 +9,7 @@ import type { Command } from '../platform/host/command.js';
 import { applyAll, STEP_TIMEOUT_MS } from './actions.js';
 import { removeFromContainerd } from './containerd.js';
 import { removeContainers, type EnginePlace } from './containers.js';
-import { haproxyDirectories, removeHaproxy } from '../node/ingress/haproxy-process.js';
+import { haproxyDirectory, removeHaproxy } from '../node/ingress/haproxy-process.js';
 import { removeKeptLogs } from '../node/logs/pod-logs.js';
 import { removeDataDirectory } from './data-directory.js';
 import { UNIT_NAME } from './layout.js';
@@ -65,7 +65,7 @@ export async function removeAgent(deps: RemovalDeps, removal: Removal): Promise<
     .catch(() => undefined);
   const running = await stopAgentsOf(clock, dataDir);
   if (running.length > 0) return [`the agent does not stop (process ${running.join(', ')})`];
-  await removeHaproxy(deps, haproxyDirectories(dataDir)).catch((error: Error) => void failures.push(error.message));
+  await removeHaproxy(deps, haproxyDirectory(dataDir)).catch((error: Error) => void failures.push(error.message));
   say('removing its containers');
   try {
     const found = await removeFromRuntime(clock, removal, node, before?.images);

@@ -2,5 +2,8 @@
 import type { Migration } from './migration.js';
 
 export const MIGRATIONS: readonly Migration[] = [
+  { number: 21, name: 'shell-guards', level: 1, load: () => import('./0021-shell-guards.js') },
+  { number: 22, name: 'root-haproxy', level: 1, load: () => import('./0022-root-haproxy.js') },
+  { number: 23, name: 'shared-memory', level: 1, load: () => import('./0023-shared-memory.js') },
   { number: 30, name: 'compose-marks', level: 1, load: () => import('./0030-compose-marks.js') },
 ];

@@ -152,7 +152,7 @@ async function run(context: Context): Promise<Figure[]> {
   );
   context.defer(async () => {
     await proxy.stop();
-    await removeHaproxy({ clock: systemClock, command: launchedCommand }, { directory: join(directory, 'proxy') });
+    await removeHaproxy({ clock: systemClock, command: launchedCommand }, join(directory, 'proxy'));
   });
   await proxy.start();
   await until(httpPort, '/', 'h1.example.com');

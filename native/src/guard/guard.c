@@ -7,7 +7,7 @@
  * It is locked in memory, and on the way to a freeze it starts no process and writes to no disk: the directory is a tmpfs. Making a volume
  * read-only can wait for a disk, so a child does that afterwards. When the machine has no process left, a spare one from the start does it.
  *
- * All state is in the directory, so that one guard can replace another at any point. Agents of earlier releases use the same files.
+ * All state is in the directory, so that one guard can replace another at any point.
  *
  *   NAME.hold     three lines: the deadline in seconds of uptime, the pattern (search.h), and the btrfs subvolume if there is one
  *   NAME.paused   the handles of the frozen writers; renamed to NAME.thawing to thaw them
@@ -57,7 +57,7 @@
 #include "fence.h"
 
 #define WRITE_BACK_LIMIT 60000
-/* An agent of an earlier release starts a watcher only every 10 s. */
+/* The files that an agent wrote just before it left are found only in a later round. */
 #define LINGER 30000
 
 /* Becomes readable when a child has ended. */
@@ -213,8 +213,6 @@ static void watch_all(void) {
     *suffix = 0;
     watch(file);
   }
-  /* Holding these keeps the agents of earlier releases from starting their watchers. */
-  for (int i = 1; i < 3; i++) call(SYS_flock, locks[i], LOCK_EX | LOCK_NB);
 }
 
 static void reserve(void) {
@@ -250,12 +248,12 @@ static int start_spare(void) {
 
 /* A guard that serves an agent kills the one before it. Returns whether this is the guard now. */
 static int take_over(void) {
-  locks[0] = open_at(AT_FDCWD, "resident", O_RDWR | O_CREAT);
+  resident = open_at(AT_FDCWD, "resident", O_RDWR | O_CREAT);
   for (int tries = 0; tries < 2000; tries++) {
     struct flock lock;
     lock.l_type = F_WRLCK, lock.l_whence = SEEK_SET, lock.l_start = lock.l_len = lock.l_pid = 0;
-    if (call(SYS_fcntl, locks[0], F_SETLK, (long)&lock) == 0) return 1;
-    if (!is_served || call(SYS_fcntl, locks[0], F_GETLK, (long)&lock) < 0) return 0;
+    if (call(SYS_fcntl, resident, F_SETLK, (long)&lock) == 0) return 1;
+    if (!is_served || call(SYS_fcntl, resident, F_GETLK, (long)&lock) < 0) return 0;
     if (lock.l_type != F_UNLCK && lock.l_pid > 0) call(SYS_kill, lock.l_pid, SIGKILL);
     pause_for(5);
   }
@@ -314,7 +312,6 @@ static void begin(long *stack) {
   home = open_at(AT_FDCWD, ".", O_RDONLY | O_DIRECTORY);
   own_mounts = open_at(proc, "self/mountinfo", O_RDONLY), uptime_file = open_at(proc, "uptime", O_RDONLY);
   own_namespace = open_at(proc, "self/ns/mnt", O_RDONLY), own_root = open_at(AT_FDCWD, "/", O_RDONLY | O_DIRECTORY);
-  locks[1] = open_at(AT_FDCWD, "watcher", O_WRONLY | O_CREAT), locks[2] = open_at(AT_FDCWD, "lock", O_WRONLY | O_CREAT);
   if (children < 0 || home < 0 || own_mounts < 0 || own_namespace < 0 || own_root < 0 || uptime_file < 0) leave(-EIO);
   run();
   if (spare > 0) call(SYS_kill, spare, SIGKILL);

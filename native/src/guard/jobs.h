@@ -134,7 +134,7 @@ static long do_work(struct job *job) {
   return may(subvolume, W_OK) ? set_read_only(subvolume, 1) : 0;
 }
 
-/* The lock keeps the work in order with that of a guard that was replaced, and with the scripts of earlier releases. */
+/* The lock keeps the work in order with that of a guard that was replaced. */
 static long run_job(struct job *job) {
   long lock = open_at(AT_FDCWD, file_of(job->name, ".lock"), O_WRONLY | O_CREAT);
   call(SYS_flock, lock, LOCK_EX);

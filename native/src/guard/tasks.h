@@ -43,7 +43,7 @@ static struct task *tasks;
 static char pattern[TEXT];
 static char text[TEXT];
 static long uptime_file;
-static long locks[3];
+static long resident;
 /* Whether an agent is connected. */
 static int is_served;
 static long spare;
@@ -136,10 +136,10 @@ static int has_worker(const char *name) {
   return 0;
 }
 
-/* A child must keep neither the agent's connection nor the locks. */
+/* A child must keep neither the agent's connection nor the lock. */
 static void close_inherited(void) {
   call(SYS_dup3, 2, 0, 0), call(SYS_dup3, 2, 1, 0), close_file(spare_socket);
-  for (int i = 0; i < 3; i++) close_file(locks[i] ? locks[i] : -1), locks[i] = 0;
+  close_file(resident ? resident : -1), resident = 0;
 }
 
 /* A subject has one job at a time. A step can search all processes, so a task does not poll for a job that may hang. */

@@ -13,7 +13,7 @@ static int changes;
 static int is_unlisted;
 
 /*
- * An agent of an earlier release gives up a subject by removing its files. The pattern may then match another volume, because the kernel
+ * The agent lifts a deadline by removing its file. The pattern may later match another volume, because the kernel
  * reuses device numbers. So this is asked between finding a process and acting on it.
  */
 static int is_released(void) { return cause && !has(subject, cause); }

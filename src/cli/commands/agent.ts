@@ -16,7 +16,7 @@ import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
 import { systemCommand } from '../../platform/host/command.js';
 import { SystemdNotifier } from '../../platform/host/systemd-notifier.js';
-import { takeOverGuard } from '../../platform/host/writer-guard.js';
+import { ensureGuard } from '../../platform/host/writer-guard.js';
 import { CONFIG } from '../../installation/layout.js';
 import { markRunningWorker } from '../../installation/running-agent.js';
 import { listenForStop } from '../../features/shutdown/signals.js';
@@ -117,7 +117,6 @@ export function configure(command: Command, context: CliContext): void {
     const { encryptionProblem } = await import('../../installation/encryption.js');
     const problem = runsPods(config) ? await encryptionProblem(systemCommand, config, false) : undefined;
     if (problem !== undefined) throw new CliError(problem);
-    await takeOverGuard(config.dataDir);
   });
 }
 
@@ -130,7 +129,7 @@ async function runUntilStopped(
   // The priority is raised before the agent is loaded, because loading takes longest when the machine is busy.
   if (runsPods(given)) raisePriority(given.niceness);
   if (runsPods(given)) reserveForAgent();
-  await takeOverGuard(given.dataDir);
+  await ensureGuard(given.dataDir);
   hideToken(flags['join']);
   const warn = (text: string) => void context.stderr.write(`warning: ${text}\n`);
   const { isWorker, config } = await takeRole(given, warn).catch((error: unknown) => Promise.reject(oneLine(error)));

@@ -63,7 +63,7 @@ const deviceName = z
   .refine((name) => name.length <= 253 && /^[a-z0-9][\w.:-]*$/i.test(name), 'must be letters, digits and _ . : -');
 
 const file = z.strictObject({
-  cdiVersion: z.string().regex(/^v?(?:0\.[1-8]|1\.[01])\.0$/, 'must be a version from 0.1.0 to 1.1.0'),
+  cdiVersion: z.string().regex(/^v?(?:0\.[1-8]|1\.[01])\.0$/, 'must be a version from 0.1 to 1.1'),
   kind: z
     .string()
     .max(317)

@@ -8,10 +8,10 @@ import { isRecord } from '../../base/is-record.js';
 import type { Image } from '../runtime/runtime.js';
 import { PullRecords } from './pull-records.js';
 
-/** `archive`: imported, or received from a peer. `unknown`: recorded by a release that kept no origins. */
+/** `archive`: imported, or received from a peer. `unknown`: the file of origins lacks it. */
 export type ImageOrigin = 'registry' | 'archive' | 'unknown';
 
-/** The list of ids, which earlier releases read too. */
+/** The list of ids, oldest first. */
 const IDS = 'images.json';
 const ORIGINS = 'image-origins.json';
 /** Beyond it the oldest are forgotten, and their images stay. */

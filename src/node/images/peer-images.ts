@@ -39,8 +39,8 @@ export interface PeerImageClient {
 }
 
 /**
- * Labels are compared to decide which node keeps an image. The address comes first because earlier releases compare
- * addresses; the name distinguishes two sites' nodes that have the same one.
+ * Labels are compared to decide which node keeps an image, so all nodes must order them alike. The name distinguishes
+ * two sites' nodes that have the same address.
  */
 export const peerLabel = ({ name, server }: { readonly name: string; readonly server: string }): string =>
   `${server}/${name}`;

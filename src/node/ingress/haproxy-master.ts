@@ -19,10 +19,9 @@ export class Master {
 
   constructor(
     private readonly deps: HaproxyDeps,
-    readonly directory: string,
-    private readonly runDirectory: string,
+    private readonly directory: string,
   ) {
-    this.send = socketSender(deps.clock, join(runDirectory, 'admin.sock'));
+    this.send = socketSender(deps.clock, join(directory, 'run/admin.sock'));
   }
 
   /**
@@ -30,7 +29,7 @@ export class Master {
    */
   async pid(): Promise<number | undefined> {
     if (this.known !== undefined && (await this.isOurs(this.known))) return this.known;
-    const pid = Number.parseInt(await readFile(join(this.runDirectory, 'pid'), 'utf8').catch(() => ''), 10);
+    const pid = Number.parseInt(await readFile(join(this.directory, 'run/pid'), 'utf8').catch(() => ''), 10);
     this.known = pid > 1 && (await this.isOurs(pid)) ? pid : undefined;
     return this.known;
   }
@@ -59,7 +58,7 @@ export class Master {
     }
     // The process may still be finishing connections, and must not be mistaken for one that can be reloaded.
     this.known = undefined;
-    await rm(join(this.runDirectory, 'pid'), { force: true });
+    await rm(join(this.directory, 'run/pid'), { force: true });
   }
 
   private async isOurs(pid: number): Promise<boolean> {

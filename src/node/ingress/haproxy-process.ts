@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Clock } from '../../base/clock.js';
+import { poll } from '../../base/poll.js';
 import type { Command } from '../../platform/host/command.js';
 
 export interface HaproxyDeps {
@@ -10,18 +11,10 @@ export interface HaproxyDeps {
   readonly command: Command;
 }
 
-export interface HaproxyDirectories {
-  /** Configuration and sockets. HAProxy's user must be able to reach it, which rules out the private data directory. */
-  readonly directory: string;
-  /** Where earlier releases ran HAProxy, as root. */
-  readonly legacyDirectory?: string | undefined;
-}
-
-export function haproxyDirectories(dataDir: string): HaproxyDirectories & { readonly legacyDirectory: string } {
-  const legacyDirectory = join(dataDir, 'ingress');
+/** Configuration and sockets. HAProxy's user must be able to reach it, which rules out the private data directory. */
+export function haproxyDirectory(dataDir: string): string {
   const id = createHash('sha256').update(resolve(dataDir)).digest('hex').slice(0, 12);
-  const directory = process.getuid?.() === 0 ? `/run/skein-ingress-${id}` : resolve(dataDir, 'haproxy');
-  return { directory, legacyDirectory };
+  return process.getuid?.() === 0 ? `/run/skein-ingress-${id}` : resolve(dataDir, 'haproxy');
 }
 
 export interface Account {
@@ -60,11 +53,10 @@ export function isHaproxyOf(commandLine: string | undefined, directory: string):
 }
 
 /** Masters and workers, including those that are only finishing connections and have no pid file any more. */
-async function processesOf(directories: readonly string[]): Promise<number[]> {
+async function processesOf(directory: string): Promise<number[]> {
   const found: number[] = [];
   for (const pid of (await readdir('/proc')).map(Number).filter(Number.isInteger)) {
-    const commandLine = await commandLineOf(pid);
-    if (directories.some((directory) => isHaproxyOf(commandLine, directory))) found.push(pid);
+    if (isHaproxyOf(await commandLineOf(pid), directory)) found.push(pid);
   }
   return found;
 }
@@ -74,17 +66,15 @@ const EXIT_TIMEOUT_MS = 5_000;
 /**
  * Ends every HAProxy of an agent at once, with its connections, and deletes its files. For an agent that is removed.
  */
-export async function removeHaproxy(
-  { clock, command }: HaproxyDeps,
-  { directory, legacyDirectory }: HaproxyDirectories,
-): Promise<void> {
-  const directories = legacyDirectory === undefined ? [directory] : [directory, legacyDirectory];
-  const start = clock.monotonicMs();
-  for (let pids = await processesOf(directories); pids.length > 0; pids = await processesOf(directories)) {
-    const waitedMs = clock.monotonicMs() - start;
-    if (waitedMs > 2 * EXIT_TIMEOUT_MS) throw new Error(`HAProxy does not exit (pid ${pids.join(', ')})`);
-    await command.run('kill', [waitedMs < EXIT_TIMEOUT_MS ? '-TERM' : '-KILL', ...pids.map(String)]);
-    await clock.sleep(50);
+export async function removeHaproxy({ clock, command }: HaproxyDeps, directory: string): Promise<void> {
+  for (const signal of ['-TERM', '-KILL']) {
+    const left = await poll(clock, 50, EXIT_TIMEOUT_MS, async (isLate) => {
+      const pids = await processesOf(directory);
+      if (pids.length === 0 || isLate()) return pids;
+      await command.run('kill', [signal, ...pids.map(String)]);
+      return undefined;
+    });
+    if (left.length > 0 && signal === '-KILL') throw new Error(`HAProxy does not exit (pid ${left.join(', ')})`);
   }
   await rm(directory, { recursive: true, force: true });
 }

@@ -19,7 +19,6 @@ import {
   unprivileged,
   type Account,
   type HaproxyDeps,
-  type HaproxyDirectories,
 } from './haproxy-process.js';
 import { Master, SERVING } from './haproxy-master.js';
 import { excessWorkers } from './old-workers.js';
@@ -38,9 +37,7 @@ const RELOAD_TIMEOUT_MS = 30_000;
 const GENERATED = /\.(?:pem|map|list|lua|cfg)$/;
 
 export class Haproxy {
-  private readonly directory: string;
-  private readonly current: Master;
-  private readonly legacy: Master | undefined;
+  private readonly master: Master;
   private readonly sendToMaster: Send;
   private account: Account | undefined;
   private lua: boolean | undefined;
@@ -48,12 +45,10 @@ export class Haproxy {
 
   constructor(
     private readonly deps: HaproxyDeps,
-    { directory, legacyDirectory }: HaproxyDirectories,
+    private readonly directory: string,
   ) {
-    this.directory = directory;
     this.sendToMaster = socketSender(deps.clock, join(directory, 'run/master.sock'));
-    this.current = new Master(deps, directory, join(directory, 'run'));
-    this.legacy = legacyDirectory === undefined ? undefined : new Master(deps, legacyDirectory, legacyDirectory);
+    this.master = new Master(deps, directory);
   }
 
   async hasLua(): Promise<boolean> {
@@ -78,19 +73,18 @@ export class Haproxy {
 
   /** Serves the configuration that was checked last. */
   async load(): Promise<void> {
-    const master = await this.current.pid();
+    const master = await this.master.pid();
     await (master === undefined ? this.start() : this.reload(master));
     await copyFile(this.path('haproxy.cfg'), this.path(SERVING));
-    await this.deleteGenerated(this.directory, (name) => name !== SERVING && !this.written.has(name));
-    await this.stopLegacy();
-    const pid = await this.current.pid();
+    await this.deleteGenerated((name) => name !== SERVING && !this.written.has(name));
+    const pid = await this.master.pid();
     if (pid !== undefined) await keepSessionPriority(pid);
   }
 
   /** Applies what needs no reload. Throws if the process is gone or refuses. */
   async update(running: ProxyState, wanted: ProxyState): Promise<ProxyState> {
-    await this.current.send(conf`show info`);
-    return update(this.current.send, running, wanted);
+    await this.master.send(conf`show info`);
+    return update(this.master.send, running, wanted);
   }
 
   /** Returns how many were stopped. */
@@ -106,22 +100,18 @@ export class Haproxy {
 
   /** Where it listens, even while it is too busy to answer; nowhere if it is not running. */
   async ports(): Promise<ReadonlySet<number>> {
-    return new Set([...(await this.current.ports()), ...((await this.legacy?.ports()) ?? [])]);
+    return new Set(await this.master.ports());
   }
 
   /** Stops listening. The process exits once its connections have ended. Idempotent. */
   async stop(): Promise<void> {
-    await this.current.stop();
-    await this.deleteGenerated(this.directory, () => true);
+    await this.master.stop();
+    await this.deleteGenerated(() => true);
     this.written.clear();
-    await this.stopLegacy();
   }
 
   private async start(): Promise<void> {
     const args = ['-W', '-D', '-f', this.path('haproxy.cfg'), '-p', 'run/pid', '-S', 'unix@run/master.sock,mode,600'];
-    // The kernel lets only processes of one user share a port, so the root process of an earlier release must stop
-    // listening first.
-    await this.legacy?.stop();
     // The file is copied first: a process that starts after the timeout holds these ports too, and they must not look
     // like another program's.
     await copyFile(this.path('haproxy.cfg'), this.path(SERVING));
@@ -130,16 +120,16 @@ export class Haproxy {
     // The pid file appears a moment later. Until then its ports would look like another program's.
     await this.waitFor(
       'start',
-      async () => (await this.current.pid()) !== undefined && (await this.current.worker()) !== undefined,
+      async () => (await this.master.pid()) !== undefined && (await this.master.worker()) !== undefined,
     );
   }
 
   private async reload(master: number): Promise<void> {
-    const before = await this.current.worker();
+    const before = await this.master.worker();
     await this.deps.command.run('kill', ['-USR2', String(master)]);
     await this.waitFor(
       'reload',
-      async () => ![undefined, before].includes(await this.current.worker()) && !(await this.isAccepting(before)),
+      async () => ![undefined, before].includes(await this.master.worker()) && !(await this.isAccepting(before)),
     );
   }
 
@@ -148,12 +138,6 @@ export class Haproxy {
     if (worker === undefined) return false;
     const info = await this.sendToMaster(conf`@!${Number(worker)} show info`).catch(() => '');
     return info.includes('Stopping: 0');
-  }
-
-  private async stopLegacy(): Promise<void> {
-    if (!this.legacy) return;
-    await this.legacy.stop();
-    await this.deleteGenerated(this.legacy.directory, (name) => name !== 'fallback.pem');
   }
 
   private async waitFor(what: string, condition: () => Promise<boolean>): Promise<void> {
@@ -194,9 +178,9 @@ export class Haproxy {
     }
   }
 
-  private async deleteGenerated(directory: string, isStale: (name: string) => boolean): Promise<void> {
-    for (const name of await readdir(directory).catch(() => [])) {
-      if (GENERATED.test(name) && isStale(name)) await rm(join(directory, name), { force: true });
+  private async deleteGenerated(isStale: (name: string) => boolean): Promise<void> {
+    for (const name of await readdir(this.directory).catch(() => [])) {
+      if (GENERATED.test(name) && isStale(name)) await rm(this.path(name), { force: true });
     }
   }
 }

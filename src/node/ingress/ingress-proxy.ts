@@ -17,7 +17,6 @@ import type { Client } from '../../client/client.js';
 import { Controller, type ReconcileResult } from '../../client/controller.js';
 import { SharedWork, type SharedWorkDeps } from '../../client/shared-work.js';
 import { Applier } from './applier.js';
-import type { HaproxyDirectories } from './haproxy-process.js';
 import { Haproxy, UnusableHaproxyError } from './haproxy.js';
 import { ownersOf } from './rejections.js';
 import type { ListenPort, Problem, RoutingTable } from './routes.js';
@@ -41,7 +40,9 @@ export interface IngressProxyDeps extends SharedWorkDeps {
   readonly isFree: (port: number) => Promise<boolean>;
 }
 
-export interface IngressProxyOptions extends ProxySettings, HaproxyDirectories {
+export interface IngressProxyOptions extends ProxySettings {
+  /** See `haproxyDirectory`. */
+  readonly directory: string;
   readonly maxOldWorkers?: number;
   readonly nodeName: string;
   readonly reservedPorts?: ReadonlySet<number>;
@@ -76,7 +77,7 @@ export class IngressProxy implements Running {
     private readonly deps: IngressProxyDeps,
     private readonly options: IngressProxyOptions,
   ) {
-    this.haproxy = new Haproxy(deps, options);
+    this.haproxy = new Haproxy(deps, options.directory);
     this.sources = new RoutingSources(deps, { ...options, reservedPorts: options.reservedPorts ?? new Set() });
     this.applier = new Applier(
       { haproxy: this.haproxy, services: this.sources, log: deps.log, clock: deps.clock },

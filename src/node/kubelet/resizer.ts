@@ -76,7 +76,7 @@ export class Resizer {
     const newest = specs.map(({ name }) => instancesOf(observed, name)[0]);
     const saved = parsed(text) as Partial<Allocation> | undefined;
     const whole = newest.map(createdWith).find((note) => note !== undefined) ?? state.allocation;
-    // The status may not have been written yet; containers of earlier releases have no annotation.
+    // The status may not have been written yet; a container without the annotation has what its spec says.
     const containers = specs.map((spec, index) =>
       requirementsOf(statusOf(pod, spec.name)?.resources ?? createdWith(newest[index])?.container ?? spec.resources),
     );

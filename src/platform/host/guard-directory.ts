@@ -1,7 +1,6 @@
 /**
- * The directory of a guard's files. It is a tmpfs, so that deadlines need neither room nor time on a disk. It is
- * mounted where earlier releases keep the same files, so their agents work with it after a rollback. Without the right
- * to mount, it remains a plain directory.
+ * The directory of a guard's files. It is a tmpfs, so that deadlines need neither room nor time on a disk. Without the
+ * right to mount, it remains a plain directory.
  */
 import {
   closeSync,
@@ -27,22 +26,23 @@ const STATE_SUFFIXES = ['.frozen', '.ended', '.hold', '.paused', '.thawing', '.l
 /** A file takes one page, and only used pages count. */
 const MOUNT_OPTIONS = 'size=256m,mode=700,nosuid,nodev';
 
+export const guardDirectoryIn = (dataDir: string): string => join(dataDir, 'volumes', 'guard');
+
 interface Watcher {
   readonly pid: number;
-  /** It is the native program, and sees the directory that is mounted now. */
+  /** It sees the directory that is mounted now. */
   readonly isCurrent: boolean;
 }
 
-/** The guards of this directory, and the shell scripts that did their work in earlier releases. */
+/** The guards of this directory. */
 export function watchersOf(directory: string): Watcher[] {
   const [path, { dev }] = [realpathSync(directory), statSync(directory)];
   return readdirSync('/proc').flatMap((pid) => {
     try {
       if (!Number(pid) || readlinkSync(`/proc/${pid}/cwd`) !== path) return [];
-      const [program = '', ...words] = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
-      if (basename(program) === GUARD_PROGRAM)
-        return [{ pid: Number(pid), isCurrent: statSync(`/proc/${pid}/cwd`).dev === dev }];
-      return basename(program) === 'sh' && words.includes('watch') ? [{ pid: Number(pid), isCurrent: false }] : [];
+      const [program = ''] = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
+      if (basename(program) !== GUARD_PROGRAM) return [];
+      return [{ pid: Number(pid), isCurrent: statSync(`/proc/${pid}/cwd`).dev === dev }];
     } catch {
       // The process has exited, or belongs to another user.
       return [];
@@ -51,7 +51,7 @@ export function watchersOf(directory: string): Watcher[] {
 }
 
 /** A file that is in both places is newer in the tmpfs. */
-function moveState(from: string, to: string): void {
+export function moveState(from: string, to: string): void {
   const files = readdirSync(from, { withFileTypes: true }).filter((file) => file.isFile());
   for (const { name } of STATE_SUFFIXES.flatMap((suffix) => files.filter((file) => file.name.endsWith(suffix)))) {
     try {
@@ -70,8 +70,8 @@ function moveState(from: string, to: string): void {
 }
 
 /**
- * Mounts the directory if necessary, and calls `start`. Only once that has succeeded, it ends the watchers of earlier
- * releases and takes over their files, so the writers always have a guard.
+ * Mounts the directory if necessary, and calls `start`. Only once that has succeeded, it ends any guard that began
+ * before the mount and takes over its files, so the writers always have a guard.
  */
 export async function withGuardDirectory<T>(command: Command, directory: string, start: () => Promise<T>): Promise<T> {
   await mkdir(directory, { recursive: true, mode: 0o700 });

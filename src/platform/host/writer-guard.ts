@@ -18,7 +18,7 @@ import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, wr
 import { join } from 'node:path';
 import { KeyedMutex } from '../../base/keyed-mutex.js';
 import { systemCommand, type Command } from './command.js';
-import { watchersOf } from './guard-directory.js';
+import { guardDirectoryIn, watchersOf } from './guard-directory.js';
 import { GuardError, GuardProcess, joinFields, type Answer } from './guard-process.js';
 import { refusesWrites } from './mounts.js';
 
@@ -43,8 +43,6 @@ function checkName(subject: string): void {
 /** The clock of the guard. Reading it never blocks. */
 const uptimeSeconds = (): number => Number.parseFloat(readFileSync('/proc/uptime', 'utf8'));
 
-const directoryIn = (dataDir: string) => join(dataDir, 'volumes', 'guard');
-
 /** The names of the subjects that have a file with this suffix. */
 const subjectsWith = (directory: string, suffix: string): string[] =>
   (existsSync(directory) ? readdirSync(directory) : [])
@@ -62,11 +60,11 @@ function checkInstant({ error, text }: Answer, what: string): string {
 }
 
 /**
- * Replaces the watcher of an earlier release, which may kill writers while this build's agent starts. That release's
- * agent works with either. Never rejects: the agent tries again when it sets a deadline.
+ * Starts a guard if there are deadlines and none runs, since an agent takes a while to set its own. Never rejects: the
+ * agent tries again then.
  */
-export async function takeOverGuard(dataDir: string): Promise<void> {
-  const directory = directoryIn(dataDir);
+export async function ensureGuard(dataDir: string): Promise<void> {
+  const directory = guardDirectoryIn(dataDir);
   const guard = new GuardProcess(systemCommand, directory);
   const startIfNeeded = async () => {
     if (subjectsWith(directory, '.hold').length > 0 && !watchersOf(directory).some(({ isCurrent }) => isCurrent))
@@ -81,7 +79,7 @@ export async function takeOverGuard(dataDir: string): Promise<void> {
  * only before this agent's `WriterGuard` is used.
  */
 export async function killFencedWriters(dataDir: string): Promise<string[]> {
-  const directory = directoryIn(dataDir);
+  const directory = guardDirectoryIn(dataDir);
   const held = subjectsWith(directory, '.hold');
   const subjects = subjectsWith(directory, '.paused').filter((subject) => held.includes(subject));
   const guard = new GuardProcess(systemCommand, directory);
@@ -137,7 +135,7 @@ export class WriterGuard {
     },
     dataDir: string,
   ) {
-    this.directory = directoryIn(dataDir);
+    this.directory = guardDirectoryIn(dataDir);
     this.process = deps.guardOf?.(this.directory) ?? new GuardProcess(deps.command, this.directory);
   }
 

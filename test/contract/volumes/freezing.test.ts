@@ -8,9 +8,11 @@ import { mkdir, mkdtemp, rm, rmdir, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir, uptime } from 'node:os';
 import { join } from 'node:path';
 import { systemCommand, type Command } from '../../../src/platform/host/command.js';
+import { machine as endShellGuards } from '../../../src/migrations/0021-shell-guards.js';
+import { silentLogger } from '../../../src/base/log.js';
 import { watchersOf } from '../../../src/platform/host/guard-directory.js';
 import { refusesWrites, unmountBelow } from '../../../src/platform/host/mounts.js';
-import { killFencedWriters, takeOverGuard, WriterGuard } from '../../../src/platform/host/writer-guard.js';
+import { killFencedWriters, WriterGuard } from '../../../src/platform/host/writer-guard.js';
 import { directoryWriters, mountWriters } from '../../../src/platform/host/writers.js';
 import { eventually } from '../../support/eventually.js';
 import { canRun, isFrozen } from '../../support/frozen.js';
@@ -35,6 +37,7 @@ const VOLUMES = ['data', 'wal'];
   const guards = () => watchersOf(guardFile('')).map(({ pid }) => pid);
   const holdAsBefore = async (seconds: number) =>
     writeFile(guardFile('data.hold'), `${Math.floor(uptime()) + seconds}\n${await writersOf('data')}\n\n`);
+  const migrate = () => endShellGuards({ role: 'peer', dataDir: directory, command: systemCommand, log: silentLogger });
   const none = () => Promise.resolve(undefined);
   let subvolumeOf: () => Promise<undefined>;
   let run: Command['run'];
@@ -149,7 +152,7 @@ const VOLUMES = ['data', 'wal'];
 
   it('is left alone by a fence whose volume is released meanwhile', async () => {
     const { pid } = await writer(HIERARCHIES[0]);
-    // An agent of an earlier release removes the file. The guard is held up until then, and has the deadline in memory.
+    // The agent removes the file of a deadline. The guard is held up until then, and has the deadline in memory.
     await guard.hold('wal', 60_000);
     const pids = guards();
     await guard.hold('data', 4_000);
@@ -353,23 +356,17 @@ const VOLUMES = ['data', 'wal'];
     assert.deepEqual(await guard.whileFrozen(['directory'], look, 60_000), [true, true, false]);
   });
 
-  it('stays frozen through an upgrade from the last shell guard, whose agent can thaw it after a rollback', async () => {
+  it('stays frozen through an upgrade from the last shell guard', async () => {
     const { pid } = await writer(HIERARCHIES[0]);
     const script = 'test/fixtures/guard/freezing-guard.sh';
     await holdAsBefore(0);
     const earlier = spawn('sh', [script, 'watch', guardFile('')]);
     cleanUps.push(() => earlier.kill());
     await eventually('the fence', WAIT_MS, () => refusesWrites(join(directory, 'data')));
-    await Promise.all([once(earlier, 'exit'), takeOverGuard(directory)]);
+    await Promise.all([once(earlier, 'exit'), migrate()]);
+    await migrate();
     assert.deepEqual([isFrozen(pid), await guard.paused()], [true, ['data']]);
     await guard.hold('data', 60_000);
-    await writesAgain();
-
-    assert.deepEqual(await once(spawn('sh', [script, 'watch', guardFile('')]), 'exit'), [0, null]);
-    await holdAsBefore(0);
-    await eventually('the fence', WAIT_MS, () => refusesWrites(join(directory, 'data')));
-    await holdAsBefore(60);
-    execFileSync('sh', [script, 'resume', guardFile('data'), (await writersOf('data'))!, '']);
     await writesAgain();
     assert.equal(await guard.endedAtMs('data'), 0);
   });
@@ -415,7 +412,7 @@ ctypes.CDLL(None).pthread_exit(None)`;
     assert.deepEqual(await exit, [null, 'SIGKILL']);
   });
 
-  it('survives an upgrade from a release that kills, and a rollback to it', async () => {
+  it('survives an upgrade from a release that kills', async () => {
     const { pid } = await writer(HIERARCHIES[0]);
     const watchAsBefore = () => spawn('sh', ['test/fixtures/guard/killing-guard.sh', 'watch', guardFile('')]);
     await holdAsBefore(60);
@@ -423,10 +420,10 @@ ctypes.CDLL(None).pthread_exit(None)`;
     cleanUps.push(() => earlier.kill());
     const isLocked = () => readFileSync('/proc/locks', 'utf8').includes(`:${statSync(guardFile('lock')).ino} `);
     await eventually('the earlier watcher', WAIT_MS, () => existsSync(guardFile('lock')) && isLocked());
-    await Promise.all([once(earlier, 'exit'), takeOverGuard(directory)]);
+    await Promise.all([once(earlier, 'exit'), migrate()]);
+    await migrate();
     await holdAsBefore(0);
     await eventually('the freeze', WAIT_MS, () => isFrozen(pid));
-    assert.deepEqual(await once(watchAsBefore(), 'exit'), [0, null]);
     await holdAsBefore(60);
     await writesAgain();
   });

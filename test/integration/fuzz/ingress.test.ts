@@ -64,7 +64,7 @@ describe('fuzzing of Ingresses, routes and Secrets', function () {
     directory = await mkdtemp(join(tmpdir(), 'skein-fuzz-ingress-'));
     await chmod(directory, 0o711);
     certificate = await makeCertificate(directory, objects.VICTIM_HOST);
-    haproxy = new Haproxy({ clock: systemClock, command: launchedCommand }, { directory: join(directory, 'proxy') });
+    haproxy = new Haproxy({ clock: systemClock, command: launchedCommand }, join(directory, 'proxy'));
   });
 
   after(() => (directory ? rm(directory, { recursive: true, force: true }) : undefined));

@@ -113,7 +113,6 @@ export class ProxyBench {
       {
         nodeName: 'n',
         directory: join(directory, 'proxy'),
-        legacyDirectory: join(directory, 'legacy'),
         httpPort,
         httpsPort,
         ipv6: hasIpv6(),
@@ -156,10 +155,7 @@ export class ProxyBench {
 
   async stop(): Promise<void> {
     await this.stopProxy();
-    await removeHaproxy(
-      { clock: systemClock, command: launchedCommand },
-      { directory: join(this.directory, 'proxy'), legacyDirectory: join(this.directory, 'legacy') },
-    );
+    await removeHaproxy({ clock: systemClock, command: launchedCommand }, join(this.directory, 'proxy'));
     for (const pod of this.pods.values()) pod.close();
     await rm(this.directory, { recursive: true, force: true });
   }

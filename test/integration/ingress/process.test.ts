@@ -9,6 +9,8 @@ import { systemClock } from '../../../src/base/clock.js';
 import { runOrThrow } from '../../../src/platform/host/command.js';
 import { launchedCommand } from '../../../src/platform/host/launcher.js';
 import { conf } from '../../../src/node/ingress/emitter.js';
+import { silentLogger } from '../../../src/base/log.js';
+import { machine as endRootHaproxy } from '../../../src/migrations/0022-root-haproxy.js';
 import { removeHaproxy } from '../../../src/node/ingress/haproxy-process.js';
 import { base64, untilPassing, makeCertificate, ProxyBench, type BenchOptions } from './harness.js';
 
@@ -33,9 +35,9 @@ async function exchange(socket: Socket, text: string): Promise<string> {
   return String(data);
 }
 
-/** What an earlier release leaves behind: HAProxy as root, in a private directory, and an Ingress. */
+/** HAProxy runs as root in the data directory until the migration, and there is an Ingress. */
 async function earlierRelease(bench: ProxyBench): Promise<void> {
-  const legacy = join(bench.directory, 'legacy');
+  const legacy = join(bench.directory, 'ingress');
   await mkdir(legacy, { mode: 0o700 });
   const text = `global\n  maxconn 100\n  stats socket ${legacy}/admin.sock level admin\nfrontend web\n  mode http\n  timeout client 5s\n  bind :${bench.httpPort}\n  http-request return status 202\n`;
   for (const name of ['haproxy.cfg', 'serving.cfg']) await writeFile(join(legacy, name), text);
@@ -50,7 +52,8 @@ async function earlierRelease(bench: ProxyBench): Promise<void> {
   await untilPassing(async () =>
     assert.ok((await bench.ask('/')).status === 202 && (await readFile(join(legacy, 'pid'), 'utf8'))),
   );
-
+  const machine = { role: 'peer', dataDir: bench.directory, command: launchedCommand, log: silentLogger } as const;
+  for (let times = 0; times < 2; times++) await endRootHaproxy(machine);
   await bench.ingress('ws', { host: 'ws.com', service: 'a' }, { 'proxy-body-size': '4' });
 }
 
@@ -145,10 +148,7 @@ describe('the HAProxy process', function () {
 
   it('is removed with all its workers and connections', async () => {
     await bench.stopProxy();
-    await removeHaproxy(
-      { clock: systemClock, command: launchedCommand },
-      { directory: join(bench.directory, 'proxy') },
-    );
+    await removeHaproxy({ clock: systemClock, command: launchedCommand }, join(bench.directory, 'proxy'));
     await assert.rejects(bench.ask('/'), /ECONNREFUSED/);
     for (const socket of sockets) await assert.rejects(exchange(socket, 'gone'));
   });

@@ -35,7 +35,7 @@ export interface Situation {
   readonly pathInKernel: (peer: Peer) => Path | undefined;
 }
 
-/** An earlier release leaves routes and no saved paths. */
+/** For a node whose path was not saved, as after a kill, the kernel's route tells it. */
 export function clearPathOf(route: ObservedRoute | undefined, vxlanDevice: string): Path | undefined {
   if (route?.gateway === undefined) return undefined;
   return route.dev === vxlanDevice ? 'vxlan' : 'direct';

@@ -134,7 +134,7 @@ export class ContainerdRuntime implements Runtime {
     const { images, containers } = this;
     const settings = { directory: join(stateDirectory, 'programs'), scope, log: options.log ?? LOG, program, handlers };
     const { command = systemCommand } = deps;
-    const sharedMemory = new SharedMemory(command, join(stateDirectory, 'shm'), scope);
+    const sharedMemory = new SharedMemory(command, join(stateDirectory, 'shm'));
     this.sharedMemory = sharedMemory;
     const staging = new StagedMounts(command, join(stateDirectory, 'mounts'));
     this.staging = staging;

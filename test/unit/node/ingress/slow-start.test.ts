@@ -27,7 +27,7 @@ describe('the ports of an HAProxy whose start fails', () => {
   function haproxyWith(run: Command['run']): Haproxy {
     let nowMs = 0;
     const clock: Clock = { ...systemClock, monotonicMs: () => nowMs, sleep: async () => void (nowMs += 10_000) };
-    return new Haproxy({ clock, command: { run } }, { directory });
+    return new Haproxy({ clock, command: { run } }, directory);
   }
 
   it('are its own if it runs but did not answer in time', async () => {
