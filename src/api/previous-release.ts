@@ -71,3 +71,17 @@ export interface WholeDefinition {
 /** 0.5.0 left commands in the pod. Its Job stays as it is while the files say the same, or it would run again. */
 export const showsCommands = (containers: readonly Container[]): boolean =>
   containers.every((one) => wordsSecretOf(one) === undefined);
+
+// Volumes.
+
+/** `<renewTime> <volumes>`: the other volumes with which this one agrees to share an owner. */
+export const LINKS = 'volumes.skein.dev/links';
+/** The same volumes. The federation of 0.5.0 reads a volume's group here. */
+export const GROUP = 'volumes.skein.dev/group';
+
+/** 0.5.0 believes the links and the instance of a Lease only beside its `renewTime`. */
+export const groupNotes = (others: string, renewTime: string | undefined) => ({
+  [GROUP]: others,
+  [LINKS]: `${renewTime} ${others}`,
+});
+export const timedInstance = (instance: string, renewTime: string): string => `${instance} ${renewTime}`;

@@ -2,6 +2,7 @@
 import type { Migration } from './migration.js';
 
 export const MIGRATIONS: readonly Migration[] = [
+  { number: 20, name: 'volume-lease-notes', level: 1, load: () => import('./0020-volume-lease-notes.js') },
   { number: 21, name: 'shell-guards', level: 1, load: () => import('./0021-shell-guards.js') },
   { number: 22, name: 'root-haproxy', level: 1, load: () => import('./0022-root-haproxy.js') },
   { number: 23, name: 'shared-memory', level: 1, load: () => import('./0023-shared-memory.js') },

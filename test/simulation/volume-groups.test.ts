@@ -1,18 +1,11 @@
-/** How volumes enter and leave a group, and what becomes of the groups of 0.3.0, which have a Lease for each member. */
+/** How volumes enter and leave a group. */
 import assert from 'node:assert/strict';
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
 import { COPIES, nodesOfVolume } from '../../src/api/storage/claims.js';
-import { FOLLOWERS, GIVE_UP, LINKS, linksOf } from '../../src/api/storage/lease-notes.js';
+import { GIVE_UP } from '../../src/api/storage/lease-notes.js';
 import { failoverText, pendingFailovers } from '../../src/api/storage/pending-failovers.js';
 import { groupAt } from '../../src/volumes/replicated/groups.js';
-import {
-  LEASE_NAMESPACE,
-  leaseNameOf,
-  LEAST_SNAPSHOT,
-  QUIET,
-  stateOf,
-  termOf,
-} from '../../src/volumes/replicated/lease-plan.js';
+import { LEASE_NAMESPACE, leaseNameOf, stateOf, termOf } from '../../src/volumes/replicated/lease-plan.js';
 import { DiskImage, includes, written, type Content } from '../simulator/sim-snapshot-disk.js';
 import type { VolumeMachine } from '../simulator/sim-volume-machine.js';
 import { World } from './volume-world.js';
@@ -41,12 +34,6 @@ describe('the record of a group of volumes', function () {
     machine.image = image;
     machine.boot();
     machine.startAgent();
-  }
-
-  async function asEarlierRelease(): Promise<void> {
-    a.killAgent();
-    for (const name of world.volumeNames)
-      await annotate(name, { [LINKS]: null, [QUIET]: null, [LEAST_SNAPSHOT]: null });
   }
 
   afterEach(() => assert.deepEqual(world.problems, []));
@@ -288,53 +275,4 @@ describe('the record of a group of volumes', function () {
       assert.deepEqual([world.tally.get('VolumeRolledBack'), world.tally.has('VolumeDataOutdated')], [2, waits]);
     });
   }
-
-  it('is formed by the upgraded holder of a group of 0.3.0, whose pod runs on', async () => {
-    await found();
-    await asEarlierRelease();
-    a.startAgent();
-    await world.clock.run(20_000);
-    assert.deepEqual([members(), disturbances()], ['data,wal', [1, 0, 0]]);
-  });
-
-  it('is not made by a failover from a holder of 0.3.0, until its Node is deleted', async () => {
-    await found();
-    await asEarlierRelease();
-    a.switchOff(false);
-    await world.clock.run(60_000);
-    assert.equal(world.tally.get('start'), 1);
-    await world.api.delete(NODES, '', 'a');
-    await until('the pod runs on b', () => world.writer === b && members() === 'data,wal');
-  });
-
-  it('keeps the claims of 0.3.0 together when both its first formation and the failover are interrupted', async () => {
-    await found();
-    await asEarlierRelease();
-    a.startAgent();
-    await until('the record links to the member', () => linksOf(world.lease).length > 0);
-    a.switchOff(false);
-    world.isScaledUp = false;
-    await world.clock.run(10_000);
-    await world.api.delete(NODES, '', 'a');
-    b.acquire('data');
-    await until('b has taken one', () => world.lease?.spec?.holderIdentity === 'b');
-    b.switchOff(false);
-    bootWith(a, a.image);
-    await world.clock.run(40_000);
-    assert.deepEqual([members(), a.agent?.leases.holding().size], ['wal', 0]);
-    bootWith(b, b.image);
-    world.isScaledUp = true;
-    await until('the pod runs', () => world.writer !== undefined && members() === 'data,wal');
-  });
-
-  it('completes a failover that a node of 0.3.0 has begun, although the former writer returns first', async () => {
-    await found();
-    await asEarlierRelease();
-    for (const one of [a, b]) one.switchOff(true);
-    await annotate('data', { [FOLLOWERS]: 'wal' }, { holderIdentity: 'b', leaseTransitions: termOf(world.lease) + 1 });
-    bootWith(a, a.image);
-    await world.clock.run(30_000);
-    bootWith(b, b.image);
-    await until('the pod runs', () => world.writer !== undefined && members() === 'data,wal');
-  });
 });

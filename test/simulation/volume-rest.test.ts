@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { NODES } from '../../src/api/resource.js';
 import { formatMaintenance, MAINTENANCE } from '../../src/api/skein/maintenance.js';
 import { LEFT_BEHIND } from '../../src/api/storage/lease-notes.js';
-import { isQuiet, LEAST_SNAPSHOT, VOLUME_CHALLENGE_MS } from '../../src/volumes/replicated/lease-plan.js';
+import { isQuiet, VOLUME_CHALLENGE_MS } from '../../src/volumes/replicated/lease-plan.js';
 import { COLD_START_MS } from '../../src/volumes/replicated/liveness.js';
 import { includes, type Content } from '../simulator/sim-snapshot-disk.js';
 import type { VolumeMachine } from '../simulator/sim-volume-machine.js';
@@ -117,15 +117,6 @@ for (const volumes of [['data'], ['wal', 'data']]) {
         const answers = (await reads).flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
         assert.deepEqual(answers, [[], [], [], []]);
       });
-
-      it('is renewed by writes while a peer has an earlier release', async () => {
-        const unknown = () => Promise.reject(new Error('not found'));
-        Object.assign(c.agent?.handlers ?? {}, { 'volumes.protocol': unknown, 'volumes.prove': unknown });
-        await world.clock.run(70_000);
-        const before = world.writes;
-        await world.clock.run(60_000);
-        assert.ok(world.writes - before > 20 && !isQuiet(world.lease!));
-      });
     });
 
     it('writes each Lease once for a round of copies', async () => {
@@ -154,16 +145,6 @@ for (const volumes of [['data'], ['wal', 'data']]) {
       await until('an answer', () => !isQuiet(world.lease!));
       assert.equal(world.lease?.spec?.holderIdentity, 'a');
       await until('rest', () => isQuiet(world.lease!));
-    });
-
-    it('cannot be taken over by an earlier release at rest, and is renewed by writes once a copy has one', async () => {
-      await found();
-      await rest();
-      const pinned = `${(world.lease?.spec?.leaseTransitions ?? 0) + 1}.0`;
-      assert.equal(world.lease?.metadata.annotations?.[LEAST_SNAPSHOT], pinned);
-      Object.assign(b.agent?.handlers ?? {}, { 'volumes.protocol': () => Promise.reject(new Error('not found')) });
-      await until('written renewals', () => !isQuiet(world.lease!), 70_000);
-      assert.notEqual(world.lease?.metadata.annotations?.[LEAST_SNAPSHOT], pinned);
     });
 
     it('fails over with every write when its agent is stopped', async () => {

@@ -19,14 +19,6 @@ const NFS = {
 const TERM = { term: 'skein-volume-term' } as const;
 
 export const VOLUME_METHODS = {
-  /** Succeeds on a node that knows quiet volume Leases. Earlier releases do not have it. */
-  'volumes.protocol': {
-    callers: 'peers',
-    route: 'GET /skein/v1/volume-protocol',
-    parameters: {},
-    result: {},
-    deadline: USUAL,
-  },
   /** A peer reads the Leases of all volumes that the calling worker holds, in a majority. */
   'volumes.prove': {
     ...COPY,

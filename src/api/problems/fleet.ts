@@ -1,7 +1,6 @@
 /** What is wrong with the nodes as a whole: different releases, and a runtime that cannot isolate pods. Pure. */
 import { releaseOf } from '../features/version.js';
-import { LEASES, NETWORKPOLICIES, NODES } from '../resource.js';
-import { groupOf } from '../storage/lease-notes.js';
+import { NETWORKPOLICIES, NODES } from '../resource.js';
 import { CLUSTER, MINUTE_MS, problem, type Problem, type World } from './problem.js';
 import { someOf } from './text.js';
 
@@ -23,20 +22,13 @@ export function releaseProblems({ list, witnesses = [] }: World): Problem[] {
     release === undefined ? [] : `${release} on ${namesOf(same)}`,
   );
   if (releases.length < 2) return [];
-  // In 0.3.0 each volume of a group has its own Lease (ADR 74).
-  const isPinned =
-    releases.some((one) => one.startsWith('0.3.0 ')) &&
-    list(LEASES, 'kube-system').some((one) => groupOf(one).length > 0);
-  const pinned = isPinned
-    ? ' Pods with several replicated claims do not fail over between 0.3.0 and later releases.'
-    : '';
   return [
     problem({
       rule: 'UpgradeIncomplete',
       about: CLUSTER,
       severity: 'warning',
       summary: 'is only partly upgraded',
-      cause: `It runs ${releases.toSorted().join('; ')}.${pinned}`,
+      cause: `It runs ${releases.toSorted().join('; ')}.`,
       remedy: 'Run `skein upgrade` again, or install the new release on the other machines.',
       afterMs: UPGRADE_MS,
     }),

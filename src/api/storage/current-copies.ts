@@ -43,7 +43,7 @@ export interface CopyState {
   /** False if the writer reports a fault, or has yet to fetch the last snapshot. */
   readonly isWriterSound: boolean;
   readonly reports: ReadonlyMap<string, HolderReport>;
-  /** By node, the instant that its copy has. Empty after a handover, and with a writer of an earlier release. */
+  /** By node, the instant that its copy has. Empty after a handover. */
   readonly copiedAtMs: ReadonlyMap<string, number>;
   /** Nothing was written since those instants, so a current copy is as good as new whatever its age. */
   readonly isIdle: boolean;

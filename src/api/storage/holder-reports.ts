@@ -15,7 +15,7 @@ export interface HolderReport {
   readonly verified: string | undefined;
 }
 
-/** By node. Agents of earlier releases report nothing, which counts as sound. */
+/** By node. A node that reports nothing counts as sound. */
 export function reportsOf({ metadata }: DeepReadonly<PersistentVolume>): ReadonlyMap<string, HolderReport> {
   const entries = metadata.annotations?.[HOLDERS]?.split(',', MAX_HOLDERS) ?? [];
   return new Map(

@@ -1,17 +1,9 @@
 /** What the holder of a volume's write Lease tells others in its annotations, and how it is read. Pure. */
 import { rfc3339 } from '../../base/rfc3339.js';
 import type { DeepReadonly } from '../object.js';
+import { LINKS } from '../previous-release.js';
 import type { Lease } from '../types/coordination-v1.js';
 
-/** The other volumes that belong with this one, whether they have a common record or not. */
-export const GROUP = 'volumes.skein.dev/group';
-/**
- * `<renewTime> <volumes>`: the other volumes with which this one agrees to share an owner (see {@link recordNameOf}).
- * Earlier releases keep annotations as they are, so it counts only beside that `renewTime`.
- */
-export const LINKS = 'volumes.skein.dev/links';
-/** The holder took this volume in a failover while its group had no record, and these others must follow it. */
-export const FOLLOWERS = 'volumes.skein.dev/followers';
 /** `NODE=TIME` for each copy: it has all that was written before then. */
 export const COPIED_AT = 'volumes.skein.dev/copied-at';
 /** Nothing was written to the volume after the times in {@link COPIED_AT}, when its holder last looked. */
@@ -27,11 +19,7 @@ export const GIVE_UP = 'volumes.skein.dev/give-up';
  * that `renewTime`, so it ends when the writer is back, and never applies to a later loss.
  */
 export const LOSS_ACCEPTED = 'volumes.skein.dev/loss-accepted';
-/**
- * The holder does not stop when it cannot renew, so no other node may take the volume. The value replaces
- * the least snapshot, which then names a snapshot that no machine has, so that older releases do not take over
- * either.
- */
+/** The holder does not stop when it cannot renew, so no other node may take the volume. */
 export const UNFENCED = 'volumes.skein.dev/unfenced';
 /**
  * There were writes that the final snapshot lacks. The value is `rolled-back` if the last holder's disk has lost
@@ -47,14 +35,7 @@ export const TORN_FROM = 'volumes.skein.dev/torn-from';
 /** An empty value removes a note. */
 export type LeaseNotes = Partial<
   Record<
-    | typeof GROUP
-    | typeof FOLLOWERS
-    | typeof COPIED_AT
-    | typeof UNCHANGED
-    | typeof LEFT_BEHIND
-    | typeof GIVE_UP
-    | typeof STOPPED_AT
-    | typeof TORN_FROM,
+    typeof COPIED_AT | typeof UNCHANGED | typeof LEFT_BEHIND | typeof GIVE_UP | typeof STOPPED_AT | typeof TORN_FROM,
     string
   >
 >;
@@ -66,9 +47,7 @@ type Noted = DeepReadonly<Lease> | undefined;
 const listOf = (lease: Noted, note: string): string[] =>
   lease?.metadata.annotations?.[note]?.split(',', MAX_GROUP).filter((one) => one !== '') ?? [];
 
-export const groupOf = (lease: Noted): string[] => listOf(lease, GROUP);
 export const isTorn = (lease: Noted): boolean => listOf(lease, TORN_FROM).length > 0;
-export const followersOf = (lease: Noted): string[] => listOf(lease, FOLLOWERS);
 
 /** Resolving a group asks each of its Leases many times. */
 const parsedLinks = new WeakMap<object, readonly string[]>();
@@ -79,9 +58,8 @@ export function linksOf(lease: Noted): readonly string[] {
   if (!lease || !note) return [];
   const known = parsedLinks.get(lease);
   if (known) return known;
-  const [time = '', volumes = ''] = note.split(' ', 2);
-  const isValid = Date.parse(time) === Date.parse(lease.spec?.renewTime ?? '');
-  const links = isValid ? [...new Set(volumes.split(',', MAX_GROUP))].filter((one) => one !== '').sort() : [];
+  const [, volumes = ''] = note.split(' ', 2);
+  const links = [...new Set(volumes.split(',', MAX_GROUP))].filter((one) => one !== '').sort();
   parsedLinks.set(lease, links);
   return links;
 }

@@ -4,10 +4,7 @@ import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { STAGING } from './unpack-plan.js';
 
-/**
- * A restore takes ACLs from the extended attributes, which have numeric ids. Their text is for earlier releases, and
- * for tar.
- */
+/** A restore takes ACLs from the extended attributes, which have numeric ids. Their text is for tar. */
 const EVERYTHING = ['--format=pax', '--numeric-owner', '--xattrs', '--xattrs-include=*', '--acls', '--sparse'];
 /** Files that were only read give the same bytes again, which a backup then does not store twice. */
 const STABLE = ['--sort=name', '--pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime'];

@@ -374,7 +374,7 @@ export class MachinePool implements VolumePool, PoolSpace {
     else await mountFile(this.disk, this.file, () => this.fileSize());
   }
 
-  /** This also covers a pool that an earlier release has mounted. A full disk must not keep the pool from opening. */
+  /** This also covers a pool that was mounted already. A full disk must not keep the pool from opening. */
   private async rememberDevice(): Promise<void> {
     const { command, log } = this.deps;
     if (!this.device || (await exists(this.file)) || !(await isMountPoint(this.mount))) return;

@@ -13,7 +13,7 @@ import { lacksCopy, type CopyHomes, type Original } from './copy-homes.js';
 import { lastCopiesAfter } from './copy-plan.js';
 import { RECHECK_MS, type CopySender } from './copy-sender.js';
 import { CopyTracker } from './copy-tracker.js';
-import { siblingsOf, type Member } from './groups.js';
+import type { Member } from './groups.js';
 import { compareNumbers, type SnapshotNumber } from './snapshot-number.js';
 import type { WriteLeases } from './write-leases.js';
 import { joined } from '../../api/storage/claim-groups.js';
@@ -69,9 +69,7 @@ export class FinalCopies {
     const now = this.deps.clock.monotonicMs();
     this.refresh(now);
     const names = [...this.deliveries.keys()];
-    const groupOf = joined(
-      names.map((name) => this.deps.leases.groupOf(name)).map((one) => [...one.volumes, ...siblingsOf(one)]),
-    );
+    const groupOf = joined(names.map((name) => this.deps.leases.groupOf(name).volumes));
     for (const members of new Set(names.map(groupOf))) {
       const group = members.flatMap((name) => this.deliveries.get(name) ?? []);
       if (group.some(({ busy, nextMs }) => busy || now < nextMs)) continue;

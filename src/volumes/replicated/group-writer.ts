@@ -5,20 +5,10 @@
  * A mirror is quiet and names a snapshot that no machine has. So a volume that has left its group is taken only after a
  * challenge, and only from a copy that was made since.
  */
-import {
-  COPIED_AT,
-  FOLLOWERS,
-  GIVE_UP,
-  GROUP,
-  groupOf,
-  LEFT_BEHIND,
-  linksOf,
-  TORN_FROM,
-  UNCHANGED,
-} from '../../api/storage/lease-notes.js';
+import { COPIED_AT, GIVE_UP, LEFT_BEHIND, linksOf, TORN_FROM, UNCHANGED } from '../../api/storage/lease-notes.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import { VolumeError } from '../volume-error.js';
-import { leaseIn, siblingsOf, type Group } from './groups.js';
+import { leaseIn, type Group } from './groups.js';
 import {
   beyond,
   isUnfenced,
@@ -45,8 +35,7 @@ export const othersIn = (volumes: readonly string[], volume: string): string =>
 export const lineageFrom = (disk: Disk | undefined, term: number, id: string): Lineage =>
   continued(disk?.lineage ?? [], newestOf(disk?.snapshots.filter((one) => one.term < term) ?? []), term, id);
 
-const ownershipOf = (lease: Lease | undefined) =>
-  [stateOf(lease), lastHolderOf(lease), termOf(lease), groupOf(lease).length > 0].join();
+const ownershipOf = (lease: Lease | undefined) => [stateOf(lease), lastHolderOf(lease), termOf(lease)].join();
 
 const linksAll = (lease: Lease | undefined, volume: string, { volumes }: Group) =>
   linksOf(lease).join() === othersIn(volumes, volume);
@@ -62,12 +51,9 @@ export const unmirrored = (group: Group): string[] =>
 export const isSettled = (group: Group): boolean =>
   linksAll(group.lease, group.name, group) && unmirrored(group).length === 0;
 
-const withSiblings = (group: Group) => [...group.volumes, ...siblingsOf(group)];
-
-/** What a mirror says apart from its record. The lists may include its own volume. */
+/** What a mirror says apart from its record. The links may include its own volume. */
 interface Mirror {
   readonly links: readonly string[];
-  readonly group: readonly string[];
   readonly lineage: Lineage;
   readonly tornFrom?: string;
 }
@@ -86,17 +72,16 @@ export class GroupWriter {
   ): Promise<void> {
     const [first, ...rest] = groups;
     if (!first) return;
-    const group = [...new Set(groups.flatMap(withSiblings))].sort();
     const lineageAt = (volume: string) => lineageFrom(disks.get(volume), terms.term, id);
     const record = await this.writer.hold(first.name, first.lease, {
       ...terms,
       lineage: lineageAt(first.name),
       links: othersIn(groups.flatMap(({ volumes }) => volumes).sort(), first.name),
-      notes: { [GROUP]: othersIn(group, first.name), [FOLLOWERS]: '', [TORN_FROM]: '' },
+      notes: { [TORN_FROM]: '' },
     });
     if (!record) return;
     for (const { name, lease, volumes } of rest)
-      await this.hold(name, lease, record, { links: [first.name, ...volumes], group, lineage: lineageAt(name) });
+      await this.hold(name, lease, record, { links: [first.name, ...volumes], lineage: lineageAt(name) });
   }
 
   /**
@@ -114,7 +99,6 @@ export class GroupWriter {
     if (!lease) return;
     const after = (volume: string) => ({
       links: volumes.filter((one) => one === name || partOf(volume).includes(one)),
-      group: [...partOf(volume), ...siblingsOf(group)],
       lineage: lineageOf(leaseIn(group, volume)),
       tornFrom: partOf(volume).some((one) => missing.has(one))
         ? volumes.filter((one) => !partOf(volume).includes(one)).join()
@@ -128,7 +112,7 @@ export class GroupWriter {
       least: beyond(termOf(lease)),
       isUnfenced: staysUnfenced,
       links: othersIn(after(name).links, name),
-      notes: { [GROUP]: othersIn(after(name).group, name), [TORN_FROM]: after(name).tornFrom },
+      notes: { [TORN_FROM]: after(name).tornFrom },
     });
   }
 
@@ -149,7 +133,7 @@ export class GroupWriter {
         if (!record.spec?.holderIdentity)
           return this.writer.release(volume, releasedMirror(own, view, othersIn(volumes, volume)));
         const lineage = disk && termOf(own) !== term ? lineageFrom(disk, term, id) : lineageOf(view);
-        return this.hold(volume, own, record, { links: volumes, group: withSiblings(group), lineage });
+        return this.hold(volume, own, record, { links: volumes, lineage });
       };
       leases.set(volume, await this.rewrite(group, volume, write));
     }
@@ -176,9 +160,9 @@ export class GroupWriter {
   }
 
   private hold(volume: string, own: Lease | undefined, record: Lease, mirror: Mirror) {
-    const { links, group, lineage, tornFrom = '' } = mirror;
+    const { links, lineage, tornFrom = '' } = mirror;
     const term = termOf(record);
-    const cleared = { [COPIED_AT]: '', [UNCHANGED]: '', [FOLLOWERS]: '', [GIVE_UP]: '' };
+    const cleared = { [COPIED_AT]: '', [UNCHANGED]: '', [GIVE_UP]: '' };
     const left = record.metadata.annotations?.[LEFT_BEHIND] ?? '';
     return this.writer.hold(volume, own, {
       term,
@@ -187,7 +171,7 @@ export class GroupWriter {
       isQuiet: true,
       isUnfenced: isUnfenced(record),
       links: othersIn(links, volume),
-      notes: { ...cleared, [GROUP]: othersIn(group, volume), [LEFT_BEHIND]: left, [TORN_FROM]: tornFrom },
+      notes: { ...cleared, [LEFT_BEHIND]: left, [TORN_FROM]: tornFrom },
     });
   }
 }

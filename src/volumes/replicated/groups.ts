@@ -4,21 +4,9 @@
  *
  * A machine's newest snapshots of a group are always of one instant, because they begin to count together.
  */
-import { followersOf, groupOf, linksOf, MAX_GROUP, recordNameOf } from '../../api/storage/lease-notes.js';
+import { linksOf, MAX_GROUP, recordNameOf } from '../../api/storage/lease-notes.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
-import {
-  isMissing,
-  isOpen,
-  lastHolderOf,
-  LINEAGE,
-  lineageOf,
-  planAcquisition,
-  stateOf,
-  termOf,
-  wait,
-  type Claimed,
-  type Local,
-} from './lease-plan.js';
+import { isMissing, LINEAGE, lineageOf, planAcquisition, termOf, type Claimed, type Local } from './lease-plan.js';
 import { lineageText, MAX_TERMS } from './lineage.js';
 import { newestOf, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
@@ -61,8 +49,8 @@ export interface Group {
 export function groupAt(volume: string, leaseOf: LeaseOf): Group {
   const name = recordNameOf(volume, leaseOf);
   const lease = leaseOf(name);
-  const others = [...linksOf(lease), ...groupOf(lease)].filter((one) => one !== name);
-  const members = linksOf(lease).filter((one) => one !== name && recordNameOf(one, leaseOf) === name);
+  const others = linksOf(lease).filter((one) => one !== name);
+  const members = others.filter((one) => recordNameOf(one, leaseOf) === name);
   return { name, lease, leases: new Map(others.map((one) => [one, leaseOf(one)])), volumes: [name, ...members] };
 }
 
@@ -95,26 +83,6 @@ export function leaseIn(group: Group, volume: string): Lease | undefined {
 export const indirectIn = ({ name, leases, volumes }: Group): string[] =>
   volumes.slice(1).filter((one) => !linksOf(leases.get(one)).includes(name));
 
-/** The volumes that belong with this one but have no record in common, because 0.3.0 grouped them. */
-export const siblingsOf = ({ name, leases, volumes }: Group): string[] =>
-  [...leases].flatMap(([one, lease]) => (!volumes.includes(one) && groupOf(lease).includes(name) ? one : []));
-
-/** The Lease of a sibling with which a node has begun a failover that this volume has yet to follow. */
-export const takenSibling = (group: Group): Lease | undefined =>
-  siblingsOf(group)
-    // Two nodes that have begun at once must not wait for each other.
-    .filter((one) => !followersOf(group.lease).includes(one))
-    .map((one) => group.leases.get(one))
-    .filter((one) => stateOf(one) !== 'given-up')
-    .find((one) => followersOf(one).includes(group.name) && lastHolderOf(one) !== lastHolderOf(group.lease));
-
-/** Whether this group was taken in a failover that a sibling has yet to follow. */
-export const awaitsFollower = (group: Group): boolean =>
-  siblingsOf(group).some(
-    (one) =>
-      followersOf(group.lease).includes(one) && lastHolderOf(group.leases.get(one)) !== lastHolderOf(group.lease),
-  );
-
 /** What this machine has of a member, and the record as it applies to that. */
 export interface Survey {
   readonly volume: string;
@@ -142,11 +110,11 @@ function isScattered(members: readonly Survey[]): boolean {
 }
 
 /** A node takes a group only if it could take each member. */
-export function planGroup(wanted: string, group: Group, surveys: readonly Survey[], idleMs: number): GroupStep {
+export function planGroup(wanted: string, surveys: readonly Survey[], idleMs: number): GroupStep {
   const left = surveys.filter((one) => one.volume === wanted || !isLost(one));
   const members = isScattered(left) ? left.filter((one) => one.volume === wanted || !isMissing(one.local)) : left;
   const steps = members.map((one) => {
-    const step = planMember(one, group, idleMs);
+    const step = planAcquisition(one.lease, one.local, idleMs);
     if (step.type !== 'wait' || one.volume === wanted) return step;
     return { ...step, why: `it moves together with volume ${one.volume}: ${step.why}` };
   });
@@ -161,17 +129,4 @@ export function planGroup(wanted: string, group: Group, surveys: readonly Survey
   const hasOnlyVolumes = newest.length < members.length && members.every(({ local }) => local.hasVolume);
   const isRestored = !hasOnlyVolumes && steps.some((step) => step.type === 'take' && step.from);
   return { type: 'take', members, restored: isRestored ? newest : [] };
-}
-
-function planMember({ lease, local }: Survey, group: Group, idleMs: number): Claimed {
-  const [last, taker] = [lastHolderOf(lease), lastHolderOf(takenSibling(group))];
-  if (taker === local.node) return planAcquisition(lease, { ...local, isLastGone: true, mayLoseWrites: true }, idleMs);
-  if (taker !== undefined) return wait(`node ${taker} has taken another volume of its pod`);
-  const step = planAcquisition(lease, local, idleMs);
-  if (step.type !== 'take' || last === local.node || local.isLastGone) return step;
-  // The last holder could go on with the later writes to a sibling.
-  const hasLaterWrites = (one: Lease | undefined) =>
-    lastHolderOf(one) === last && isOpen(one) && stateOf(one) !== 'rolled-back';
-  if (!isOpen(lease) || !siblingsOf(group).some((other) => hasLaterWrites(group.leases.get(other)))) return step;
-  return wait(`the volumes of its pod have no common Lease yet: they wait for node ${last}, until its Node is deleted`);
 }

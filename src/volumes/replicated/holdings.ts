@@ -10,7 +10,7 @@ import { MAX_GROUP } from '../../api/storage/lease-notes.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import { VolumeError } from '../volume-error.js';
 import { allEnded, GroupWriter, isSettled, unmirrored } from './group-writer.js';
-import { awaitsFollower, groupAt, isComplete, isSameGroup, takenSibling, type Group } from './groups.js';
+import { groupAt, isComplete, isSameGroup, type Group } from './groups.js';
 import { HeldLease, type HeldLeaseDeps } from './held-lease.js';
 import { beyond, lastHolderOf, LEASE_NAMESPACE, leaseNameOf, termOf } from './lease-plan.js';
 import type { LeaseSurveyorDeps } from './lease-surveyor.js';
@@ -110,7 +110,7 @@ export class Holdings {
     const { name, lease, volumes } = group;
     if (isSameGroup(this.held.get(name)?.group, group)) return this.held.get(name);
     for (const volume of volumes) await this.held.get(volume)?.end();
-    if (!lease || takenSibling(group) || (await this.writer.authorOf(name, lease)) !== 'self') return undefined;
+    if (!lease || (await this.writer.authorOf(name, lease)) !== 'self') return undefined;
     return this.track(group, { isUnfenced: await this.writer.isStillUnfenced(name, lease) });
   }
 
@@ -137,7 +137,6 @@ export class Holdings {
     await this.regroup(names, async (groups) => {
       const volumes = groups.flatMap((one) => one.volumes);
       if (groups.length < 2 || volumes.length > MAX_GROUP) return undefined;
-      if (groups.some(({ name }) => awaitsFollower(groupAt(name, this.cached)))) return undefined;
       const disks = new Map(await Promise.all(volumes.map(async (one) => [one, await this.deps.local(one)] as const)));
       // A group is made from its snapshots as a whole, which would undo the latest writes to the other members.
       unmade = [...disks].find(([, disk]) => !disk.hasVolume && disk.snapshots.length > 0 && !disk.isReclaimed)?.[0];

@@ -20,17 +20,15 @@
  */
 import { rfc3339 } from '../../base/clock.js';
 import type { OwnerReference } from '../../api/object.js';
+import { GROUP, groupNotes, LINKS, timedInstance } from '../../api/previous-release.js';
 import { LAST_HOLDER, lastHolderOf } from '../../api/storage/current-copies.js';
 import {
   acceptedCopiesOf,
   COPIED_AT,
   copiedAtOf,
-  FOLLOWERS,
-  GROUP,
   INCOMPLETE,
   isTorn,
   isUnchanged,
-  LINKS,
   LOSS_ACCEPTED,
   STOPPED_AT,
   UNCHANGED,
@@ -64,12 +62,9 @@ export const FINAL_SNAPSHOT = 'volumes.skein.dev/final-snapshot';
 export const LEAST_SNAPSHOT = 'volumes.skein.dev/least-snapshot';
 /** The lineage of the holder's data. A snapshot is recorded here before it leaves the machine. */
 export const LINEAGE = 'volumes.skein.dev/lineage';
-/** `<instance> <renewTime>`. Older releases keep annotations as they are, so it counts only beside that `renewTime`. */
+/** Begins with the boot of the machine that wrote this version. */
 export const INSTANCE = 'volumes.skein.dev/instance';
-/**
- * `<renewTime> <least snapshot>`. The holder does not renew the Lease by writes (see `liveness.ts`). It counts only
- * beside that `renewTime`, and keeps older releases from taking over in the same way as {@link UNFENCED}.
- */
+/** `<renewTime> <least snapshot>`. The holder does not renew the Lease by writes (see `liveness.ts`). */
 export const QUIET = 'volumes.skein.dev/quiet';
 /** The time at which another node or boot asked the holder of a quiet Lease to renew it by a write. */
 export const CHALLENGED = 'volumes.skein.dev/challenged';
@@ -86,7 +81,7 @@ export const termOf = (lease: Lease | undefined): number => lease?.spec?.leaseTr
 /** The snapshot that has all of a volume that was given back. */
 export const finalSnapshotOf = (lease: Lease): SnapshotNumber | undefined => parseNumber(noteOf(lease, FINAL_SNAPSHOT));
 
-/** Empty if the Lease has none, or an older release has begun a term since. */
+/** Empty if the Lease has none, or a user has raised its term. */
 export function lineageOf(lease: Lease | undefined): Lineage {
   const lineage = parseLineage(noteOf(lease, LINEAGE));
   return lineage.at(-1)?.term === termOf(lease) ? lineage : [];
@@ -94,17 +89,13 @@ export function lineageOf(lease: Lease | undefined): Lineage {
 
 export const renewedAtOf = (lease: Lease): number => Date.parse(lease.spec?.renewTime ?? '');
 
-/** The boot of the machine that renewed the Lease last. Undefined if an older release did. */
-export function instanceOf(lease: Lease): string | undefined {
-  const [instance, time = ''] = noteOf(lease, INSTANCE)?.split(' ') ?? [];
-  return Date.parse(time) === renewedAtOf(lease) ? instance : undefined;
-}
+/** The boot of the machine that renewed the Lease last. */
+export const instanceOf = (lease: Lease): string | undefined => noteOf(lease, INSTANCE)?.split(' ')[0];
 
-export const isUnfenced = (lease: Lease): boolean =>
-  instanceOf(lease) !== undefined && noteOf(lease, UNFENCED) !== undefined;
+export const isUnfenced = (lease: Lease): boolean => noteOf(lease, UNFENCED) !== undefined;
 
 export const isQuiet = (lease: Lease): boolean =>
-  Boolean(lease.spec?.holderIdentity) && Date.parse(noteOf(lease, QUIET)?.split(' ')[0] ?? '') === renewedAtOf(lease);
+  Boolean(lease.spec?.holderIdentity) && noteOf(lease, QUIET) !== undefined;
 
 export const isChallenged = (lease: Lease): boolean => isQuiet(lease) && noteOf(lease, CHALLENGED) !== undefined;
 
@@ -322,18 +313,20 @@ export interface Tenure {
 
 export function heldLease(lease: Lease, tenure: Tenure): Lease {
   const { node, instance, renewTime, term, lineage, least, owner, notes = {} } = tenure;
-  const own = [LEAST_SNAPSHOT, LINEAGE, UNFENCED, INCOMPLETE, QUIET, CHALLENGED, LINKS, LOSS_ACCEPTED];
+  const own = [LEAST_SNAPSHOT, LINEAGE, UNFENCED, INCOMPLETE, QUIET, CHALLENGED, GROUP, LINKS, LOSS_ACCEPTED];
   const kept = Object.entries({ ...lease.metadata.annotations, ...notes }).filter(
     ([name, value]) => !own.includes(name) && (value !== '' || !(name in notes)),
   );
-  const annotations: Record<string, string> = { ...Object.fromEntries(kept), [INSTANCE]: `${instance} ${renewTime}` };
+  const annotations: Record<string, string> = {
+    ...Object.fromEntries(kept),
+    [INSTANCE]: timedInstance(instance, renewTime),
+  };
   if (lineage.length > 0) annotations[LINEAGE] = lineageText(lineage);
   if (least) annotations[LEAST_SNAPSHOT] = numberText(least);
-  if (tenure.links) annotations[LINKS] = `${renewTime} ${tenure.links}`;
+  if (tenure.links) Object.assign(annotations, groupNotes(tenure.links, renewTime));
   const leastText = least ? numberText(least) : '';
   if (tenure.isUnfenced) annotations[UNFENCED] = leastText;
   if (tenure.isQuiet) annotations[QUIET] = `${renewTime} ${leastText}`;
-  if (tenure.isUnfenced || tenure.isQuiet) annotations[LEAST_SNAPSHOT] = numberText(beyond(term));
   return {
     ...lease,
     metadata: { ...lease.metadata, annotations, ...(owner ? { ownerReferences: [owner] } : {}) },
@@ -380,7 +373,7 @@ export function releasedLease(
   incomplete?: 'true' | 'rolled-back',
 ): Lease {
   const lineage = lineageOf(lease);
-  const notes = [GROUP, LINKS, ...(final && !incomplete ? [] : [FOLLOWERS, COPIED_AT, UNCHANGED])];
+  const notes = [GROUP, LINKS, ...(final && !incomplete ? [] : [COPIED_AT, UNCHANGED])];
   // A volume that is given up for a failover still has to be taken.
   if (!final) notes.push(LOSS_ACCEPTED);
   const annotations = {
@@ -414,7 +407,7 @@ export function rolledBackLease(lease: Lease): Lease {
 export function releasedMirror(own: Lease, record: Lease, others: string): Lease {
   const copied = [LAST_HOLDER, FINAL_SNAPSHOT, LINEAGE, INCOMPLETE];
   const notes = Object.entries(record.metadata.annotations ?? {}).filter(([name]) => copied.includes(name));
-  const annotations = { ...Object.fromEntries(notes), [GROUP]: others, [LINKS]: `${own.spec?.renewTime} ${others}` };
+  const annotations = { ...Object.fromEntries(notes), ...groupNotes(others, own.spec?.renewTime) };
   const spec = { ...own.spec, holderIdentity: '', leaseTransitions: termOf(record) };
   return { ...own, metadata: { ...own.metadata, annotations }, spec };
 }
@@ -428,7 +421,7 @@ function wholeAt(lease: Lease): SnapshotNumber | undefined {
   if (!lease.spec?.holderIdentity) return handedOverAt(lease) ?? stoppedAt;
   const head = headOf(lineageOf(lease));
   if (!stoppedAt || !head || stoppedAt.term !== termOf(lease)) return undefined;
-  // One more round can begin before the agent has exited. Earlier releases keep the note, but their head moves on.
+  // One more round can begin before the agent has exited.
   return head.count <= stoppedAt.count + 1 ? stoppedAt : undefined;
 }
 

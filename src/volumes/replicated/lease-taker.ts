@@ -2,10 +2,10 @@
  * Takes the Lease of a group when {@link planGroup} allows it: challenges its holder, begins a new term, and makes the
  * volumes from their snapshots. `holdings.ts` keeps the Lease from then on.
  */
-import { COPIED_AT, FOLLOWERS, GIVE_UP, LEFT_BEHIND, STOPPED_AT, UNCHANGED } from '../../api/storage/lease-notes.js';
+import { COPIED_AT, GIVE_UP, LEFT_BEHIND, STOPPED_AT, UNCHANGED } from '../../api/storage/lease-notes.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import { lineageFrom, othersIn } from './group-writer.js';
-import { planGroup, siblingsOf, type Group, type GroupStep, type Survey } from './groups.js';
+import { planGroup, type Group, type GroupStep, type Survey } from './groups.js';
 import type { Holdings, HoldingsDeps } from './holdings.js';
 import {
   beyond,
@@ -63,7 +63,7 @@ export class LeaseTaker {
     const { holdings, surveyor } = this.deps;
     return holdings.withGroup(volume, async (group) => {
       if (lastHolderOf(group.lease) !== this.node || stateOf(group.lease) !== 'released') return;
-      const step = planGroup(volume, group, (await surveyor.survey(group)).members, 0);
+      const step = planGroup(volume, (await surveyor.survey(group)).members, 0);
       if (step.type === 'take' && step.restored.length === 0) await this.take(group, step.members, term);
       await holdings.held.get(volume)?.prepare();
     });
@@ -74,7 +74,7 @@ export class LeaseTaker {
     const { discard, holdings, restore, surveyor } = this.deps;
     const outages = surveyor.outages();
     const { members, idleMs } = await surveyor.survey(group);
-    const step = planGroup(volume, group, members, idleMs);
+    const step = planGroup(volume, members, idleMs);
     if (step.type === 'wait' && members[0]?.local.isOtherInstance) this.challenge(group.name, group.lease);
     if (step.type === 'held') await (await holdings.adopt(group))?.confirm();
     if (step.type !== 'take') return step;
@@ -100,7 +100,6 @@ export class LeaseTaker {
     const term =
       Math.max(termOf(lease), newestOf(members.flatMap(({ local }) => local.snapshots))?.term ?? 0, after) + 1;
     const least = oldestOf(members.flatMap((one) => leastAfterTaking(one.lease, one.local, term) ?? []));
-    const followers = least?.term === term ? await this.followersOf(group) : '';
     for (const volume of volumes) {
       // If another node held the Lease meanwhile, the writers were stopped. Otherwise the old lease must not renew
       // concurrently with this write.
@@ -123,7 +122,7 @@ export class LeaseTaker {
       isUnfenced: false,
       // A group that joins after it was surveyed must stay outside.
       links: othersIn(volumes, name),
-      notes: { [GIVE_UP]: '', [STOPPED_AT]: '', ...moved, ...(followers && { [FOLLOWERS]: followers }) },
+      notes: { [GIVE_UP]: '', [STOPPED_AT]: '', ...moved },
     });
     if (!written) return false;
     await holdings.track({ ...group, lease: written }, { isTaken: true }).taken(askedMs);
@@ -133,15 +132,5 @@ export class LeaseTaker {
       else onRolledBack?.(volume, last);
     }
     return true;
-  }
-
-  /** The siblings that must fail over to this node too, or their last holder could go on with later writes to them. */
-  private async followersOf(group: Group): Promise<string> {
-    const last = lastHolderOf(group.lease);
-    const followers: string[] = [];
-    for (const one of last === this.node ? [] : siblingsOf(group))
-      if (lastHolderOf(group.leases.get(one)) === last && (await this.deps.local(one)).snapshots.length > 0)
-        followers.push(one);
-    return followers.join();
   }
 }

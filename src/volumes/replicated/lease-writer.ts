@@ -34,10 +34,7 @@ export interface LeaseWriterDeps {
   readonly ownerOf: (volume: string) => OwnerReference | undefined;
 }
 
-/**
- * The writer of a Lease that names this node: this boot (or an older release), the last user of this disk before it, or
- * another writer.
- */
+/** The writer of a Lease that names this node: this boot, the last user of this disk before it, or another writer. */
 export type Author = 'self' | 'earlier-boot' | 'other';
 
 /** A group that keeps changing is read at most this often. */
@@ -87,7 +84,6 @@ export class LeaseWriter {
   async authorOf(volume: string, lease: Lease | undefined): Promise<Author | undefined> {
     if (lease?.spec?.holderIdentity !== this.node) return undefined;
     const instance = instanceOf(lease);
-    if (instance === undefined) return 'self';
     const isKnown = (await this.receipts.of(volume))?.times.includes(renewedAtOf(lease));
     if (instance === this.deps.instance.id) return isKnown === false ? 'other' : 'self';
     return isKnown ? 'earlier-boot' : 'other';

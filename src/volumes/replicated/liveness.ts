@@ -35,9 +35,7 @@ export interface LivenessDeps extends WorkerProofsDeps {
   readonly nodes: Pick<Informer<Node>, 'get' | 'list' | 'hasSynced'>;
   /** Undefined without a majority, and on a worker. */
   readonly majorityView?: () => MajorityView | undefined;
-  readonly transport: Pick<CopyTransport, 'askProof' | 'askProtocol' | 'askHealth'>;
-  /** The nodes that have the volume or a copy of it. */
-  readonly homesOf: (volume: string) => readonly string[];
+  readonly transport: Pick<CopyTransport, 'askProof' | 'askHealth'>;
 }
 
 interface Proof {
@@ -65,8 +63,6 @@ const SHARED_MS = 1_000;
 const SILENT_FROM_MS = 10_000;
 const SILENT_UNTIL_MS = 20_000;
 const MAX_READS_PER_WORKER = 4;
-/** A node may have been rolled back to an earlier release since it was asked. */
-const ASK_AGAIN_MS = 60_000;
 const ASK_MS = 5_000;
 /** After a power failure of all machines, the writer's disk has commits that no copy has. It gets this long to boot. */
 export const COLD_START_MS = 3 * 60_000;
@@ -81,7 +77,6 @@ export class Liveness {
   /** By worker, when this peer last read for it. */
   private readonly servedMs = new Map<string, number>();
   private readonly reads = new Set<{ readonly worker: string }>();
-  private readonly protocols = new Map<string, { isKnown: boolean; askAtMs: number }>();
   /** The nodes that may have gone down together with this one. */
   private awaited: Map<string, Awaited> | undefined;
 
@@ -92,22 +87,11 @@ export class Liveness {
     this.asWorker = new WorkerProofs(deps);
   }
 
-  /**
-   * Whether the Lease of a volume may be quiet. Nodes of earlier releases could not take it over, and the earliest ones
-   * do not confirm reads.
-   */
+  /** Whether the Lease of a volume may be quiet, because its proofs are likely to succeed. */
   mayBeQuiet(volume: string): boolean {
     if (this.isWorker(this.node)) return this.asWorker.mayBeQuiet(volume);
-    const view = this.deps.majorityView?.();
     // An election is no reason to change a Lease, but the proof then fails and a write follows.
-    if (!view?.confirmsReads) return false;
-    // A witness has no Node, and takes no calls.
-    const others = [...this.deps.homesOf(volume), ...view.members].filter(
-      (one) => one !== this.node && this.deps.nodes.get('', one),
-    );
-    // A node that is down takes nothing over, and is asked when it is back.
-    const isDown = (one: string) => !view.members.includes(one) && !isReady(this.deps.nodes.get('', one));
-    return others.map((one) => this.knowsProtocol(one) || isDown(one)).every(Boolean);
+    return this.deps.majorityView?.()?.confirmsReads === true;
   }
 
   /**
@@ -134,7 +118,7 @@ export class Liveness {
     const versions = await this.readHeldBy(worker).finally(() => this.reads.delete(read));
     if (!versions) throw new Refused(`node ${this.node} cannot read in a majority`);
     this.servedMs.set(worker, this.deps.clock.monotonicMs());
-    return [...versions].flatMap(([volume, version]) => (this.mayBeQuiet(volume) ? { volume, version } : []));
+    return [...versions].map(([volume, version]) => ({ volume, version }));
   }
 
   /** Whether a worker has just stopped asking this peer for proofs. */
@@ -208,25 +192,5 @@ export class Liveness {
       if (volume !== undefined && lease.spec?.holderIdentity === holder) versions.set(volume, versionOf(lease));
     }
     return versions;
-  }
-
-  /** The last answer. A node that is not ready keeps it. */
-  private knowsProtocol(node: string): boolean {
-    const { clock, log, nodes, transport } = this.deps;
-    const state = this.protocols.get(node) ?? { isKnown: false, askAtMs: -Infinity };
-    // It may come back with another release.
-    if (!isReady(nodes.get('', node))) state.askAtMs = -Infinity;
-    if (clock.monotonicMs() < state.askAtMs || !isReady(nodes.get('', node))) return state.isKnown;
-    for (const name of this.protocols.keys()) if (!nodes.get('', name)) this.protocols.delete(name);
-    this.protocols.set(node, state);
-    state.askAtMs = clock.monotonicMs() + ASK_AGAIN_MS;
-    withTimeout(clock, ASK_MS, (signal) => transport.askProtocol(node, signal)).then(
-      () => (state.isKnown = true),
-      (error: unknown) => {
-        log.debug('a node does not answer for quiet volume leases', { node, error: errorText(error) });
-        Object.assign(state, { isKnown: false, askAtMs: clock.monotonicMs() + 2 * ASK_MS });
-      },
-    );
-    return state.isKnown;
   }
 }

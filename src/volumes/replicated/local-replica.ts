@@ -10,7 +10,7 @@ import type { Lease } from '../../api/types/coordination-v1.js';
 import type { PersistentVolume } from '../../api/types/core-v1.js';
 import type { Informer, Lister } from '../../client/informer.js';
 import type { Disposal } from '../trash/trash.js';
-import { leaseIn, setText, siblingsOf, takenSibling, type Member, type SnapshotSet } from './groups.js';
+import { leaseIn, setText, type Member, type SnapshotSet } from './groups.js';
 import { finalSnapshotOf, lastHolderOf, lineageOf, termOf } from './lease-plan.js';
 import { descendsFrom, positionOf, type Lineage } from './lineage.js';
 import type { ReplicaDisk } from './replica-disk.js';
@@ -127,7 +127,6 @@ export class LocalReplica {
   }
 
   private isExpected(volume: string, lease: Lease | undefined): boolean {
-    if (lastHolderOf(takenSibling(this.deps.leases().groupOf(volume))) === this.node) return false;
     const present = this.deps.volumes.get('', volume);
     // Names without a Lease are those of users' snapshots. What has arrived of a deleted volume would stay for ever.
     return present ? !isBeingReclaimed(present) : lease === undefined;
@@ -274,8 +273,7 @@ export class LocalReplica {
   private async restOfGroup(volume: string): Promise<string[]> {
     const leases = this.deps.leases();
     const rest = [];
-    const group = leases.groupOf(volume);
-    for (const other of [...group.volumes, ...siblingsOf(group)])
+    for (const other of leases.groupOf(volume).volumes)
       if (other !== volume && !leases.isMine(other) && (await this.deps.disk.hasVolume(other))) rest.push(other);
     return rest;
   }

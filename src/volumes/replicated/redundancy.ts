@@ -235,7 +235,7 @@ export class Redundancy implements Service {
     const { resourceVersion } = volume.metadata;
     const metadata = { resourceVersion, annotations: { [HOLDERS]: reportsText(reports) || null } };
     await client.patch(PERSISTENTVOLUMES, '', name, 'merge', { metadata }).catch((error: unknown) => {
-      // A peer of an earlier release refuses a worker's report, which must not keep a volume on a failed pool.
+      // A report that fails must not keep a volume on a failed pool.
       if (fault !== 'PoolFailed') throw error;
       log.debug('failed to report a failed pool', { volume: name, error: errorText(error) });
     });
@@ -272,7 +272,7 @@ export class Redundancy implements Service {
     const { client, events, health, killWriters, leases, stopWriters, users } = this.deps;
     const { failure } = health;
     if (!failure) return;
-    // Schedulers of earlier releases do not read the reports.
+    // The report, which keeps new pods away too, may have failed.
     const metadata = { annotations: { [BEHIND]: [this.node, ...state.outdated].sort().join() } };
     await client.patch(PERSISTENTVOLUMES, '', name, 'merge', { metadata });
     // A btrfs that has turned read-only may fail reads too, and then cannot find the volume.

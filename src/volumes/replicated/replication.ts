@@ -128,7 +128,7 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
 
   const local = (name: string) => surveyDisk({ ...deps, health, isGone }, node, name);
   const homesOf = (name: string) => [volumes.get('', name) ?? []].flat().flatMap(nodesOfVolume);
-  const liveness = new Liveness({ ...deps, homesOf }, node);
+  const liveness = new Liveness(deps, node);
   const leases: WriteLeases = new WriteLeases(
     {
       ...deps,

@@ -13,7 +13,6 @@ import {
   COPIED_AT,
   copiedAtOf,
   copiedAtText,
-  GROUP,
   isUnchanged,
   TORN_FROM,
   UNCHANGED,
@@ -28,7 +27,6 @@ import { CopySender, type CopySenderDeps } from './copy-sender.js';
 import { CopyTracker } from './copy-tracker.js';
 import { mayBeCutShort, type DepartureDeps } from './departures.js';
 import { FinalCopies, type FinalCopiesDeps } from './final-copies.js';
-import { siblingsOf, takenSibling } from './groups.js';
 import { mostBehindMs, type Lag } from './lag.js';
 import { beyond, isOpen, lastHolderOf } from './lease-plan.js';
 import type { SnapshotNumber } from './snapshot-number.js';
@@ -291,8 +289,8 @@ export class Replicator implements Service {
 
   /** A group outlives its pod until a round has copied that pod's last writes. */
   wantedGroups(uses: Uses): (volume: string) => readonly string[] {
-    const stored = [...this.held.keys()].map((name) => this.deps.leases.groupOf(name));
-    return joined(this.groupable([...stored.map((one) => [...one.volumes, ...siblingsOf(one)]), ...uses]));
+    const stored = [...this.held.keys()].map((name) => this.deps.leases.groupOf(name).volumes);
+    return joined(this.groupable([...stored, ...uses]));
   }
 
   private startRounds(uses: Uses, grants: number): void {
@@ -320,7 +318,6 @@ export class Replicator implements Service {
     const names = members.map(({ volume }) => volume);
     for (const other of wanted.filter((one) => !this.held.has(one))) {
       const group = leases.groupOf(other);
-      if (lastHolderOf(takenSibling(group)) === this.node) return leases.tryAcquire(other);
       // This node has still to take it back, as after a reboot.
       if (lastHolderOf(group.lease) === this.node && isOpen(group.lease)) return undefined;
     }
@@ -331,9 +328,7 @@ export class Replicator implements Service {
       if (!larger) return leases.merge(names);
       return leases.split([...Map.groupBy(larger, (one) => String(names.includes(one))).values()], grants);
     }
-    const [first = '', ...others] = names;
-    // Former siblings must not hold up a failover.
-    if (!takenSibling(leases.groupOf(first))) leases.note(first, { [GROUP]: others.join() });
+    const [first = ''] = names;
     if (!names.some((one) => leases.lacks(one))) leases.note(first, { [TORN_FROM]: '' });
     const leaving = members.filter(({ volume }) => !uses.some((use) => use.includes(volume)));
     const reclaimed = leaving.find(({ object }) => isBeingReclaimed(object));

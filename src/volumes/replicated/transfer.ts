@@ -76,7 +76,6 @@ export function transferHandlers(receiver: Receiver, clock: Clock): NodeHandlers
   }
 
   return {
-    'volumes.protocol': () => Promise.resolve(),
     'volumes.list': async ({ volume }) => (await receiver.list(volume)).map(numberText),
     'volumes.read': ({ volume, number }, { caller }) => serve(() => receiver.read(volume, numberIn(number)), caller),
     'volumes.clone': ({ volume, as }, { caller }) => serve(() => receiver.clone(volume, as), caller),
@@ -94,11 +93,6 @@ export function transferHandlers(receiver: Receiver, clock: Clock): NodeHandlers
 /** How snapshots reach other machines. */
 export class CopyTransport {
   constructor(private readonly calls: NodeCalls) {}
-
-  /** Rejects for a node of an earlier release. */
-  async askProtocol(node: string, signal: AbortSignal): Promise<void> {
-    await this.calls.call(node, 'volumes.protocol', {}, { signal });
-  }
 
   async askHealth(node: string, signal: AbortSignal): Promise<void> {
     await this.calls.call(node, 'kubelet.health', {}, { signal });

@@ -35,7 +35,7 @@ export class WorkerProofs {
 
   constructor(private readonly deps: WorkerProofsDeps) {}
 
-  /** A peer lists only the Leases that may be quiet. */
+  /** Only while a peer answers for it. */
   mayBeQuiet(volume: string): boolean {
     if (this.deps.clock.monotonicMs() - this.askedMs >= ASK_AGAIN_MS) void this.read(volume);
     return this.last?.has(volume) === true;

@@ -14,7 +14,7 @@ import {
   STORAGECLASSES,
 } from '../../../src/api/resource.js';
 import { ANNOTATION, COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
-import { GROUP } from '../../../src/api/storage/lease-notes.js';
+import { groupNotes } from '../../../src/api/previous-release.js';
 import type { PersistentVolumeClaim } from '../../../src/api/types/core-v1.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { Prefetcher } from '../../../src/features/federation/images/prefetcher.js';
@@ -145,7 +145,7 @@ describe("a protected namespace's data", function () {
         Promise.all(volumes.map((one) => writeFile(machines.home.fileOf(one, 'rows'), rows)));
       await write('1');
       for (const [one, other = ''] of [volumes, volumes.toReversed()]) {
-        const metadata = { namespace: 'kube-system', name: `volume-${one}`, annotations: { [GROUP]: other } };
+        const metadata = { namespace: 'kube-system', name: `volume-${one}`, annotations: groupNotes(other, '') };
         await world.client('home').create(LEASES, { metadata });
       }
       const sources = await home.offer(

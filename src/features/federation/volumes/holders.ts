@@ -2,7 +2,7 @@
 import type { Stored } from '../../../api/object.js';
 import { LEASES, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { boundVolumeOf, isReservedFor, nodesOfVolume } from '../../../api/storage/claims.js';
-import { groupOf } from '../../../api/storage/lease-notes.js';
+import { linksOf } from '../../../api/storage/lease-notes.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import { lastHolderOf, LEASE_NAMESPACE, leaseNameOf } from '../../../volumes/replicated/lease-plan.js';
@@ -33,7 +33,7 @@ export async function holderOf(
 ): Promise<{ readonly node: string; readonly term: number; readonly group?: string }> {
   const name = leaseNameOf(volume.metadata.name);
   const lease = await client.get(LEASES, LEASE_NAMESPACE, name).catch(unlessAbsent);
-  const [group] = groupOf(lease).length > 0 ? [volume.metadata.name, ...groupOf(lease)].sort() : [];
+  const [group] = linksOf(lease).length > 0 ? [volume.metadata.name, ...linksOf(lease)].sort() : [];
   return {
     node: lastHolderOf(lease) ?? nodesOfVolume(volume)[0] ?? '',
     term: lease?.spec?.leaseTransitions ?? 0,

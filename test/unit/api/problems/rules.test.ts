@@ -54,19 +54,6 @@ describe('the list of problems', () => {
     assert.equal(found({ nodes: [...nodes, node('b', OLD)] })[0]?.cause, 'It runs 0.2.0 or older on b; 0.3.0 on a.');
   });
 
-  it('says that groups of volumes stay where they are while some nodes run 0.3.0', () => {
-    const nodes = [node('a', NEW), node('b', 'v1.36.4+skein.0.4.0')];
-    const metadata = {
-      namespace: 'kube-system',
-      name: 'volume-data',
-      annotations: { 'volumes.skein.dev/group': 'wal' },
-    };
-    assert.match(
-      found({ nodes, leases: [{ metadata }] })[0]?.cause ?? '',
-      /several replicated claims do not fail over/,
-    );
-  });
-
   it('lowers a failover to a warning after an hour or when its machine is back, and says how to dismiss it', () => {
     const notice = (minutes: number, name: string, nodes: object[]) => {
       const event = {

@@ -41,7 +41,6 @@ const framed = (path: string, json: string, data = '') => ({
 
 export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
   'kubelet.health': { parameters: {}, request: { line: 'GET /healthz' }, ...succeeds(200) },
-  'volumes.protocol': { parameters: {}, request: { line: 'GET /skein/v1/volume-protocol' }, ...succeeds(200) },
   'volumes.prove': {
     parameters: { volume: 'data' },
     request: { line: 'GET /skein/v1/volume-proofs/data' },

@@ -9,7 +9,6 @@ import { UnreachableError } from '../../../../src/client/http-connection.js';
 import { Informer } from '../../../../src/client/informer.js';
 import {
   LEASE_NAMESPACE,
-  LEAST_SNAPSHOT,
   VOLUME_RENEW_MS,
   renewedAtOf,
   VOLUME_FENCE_MS,
@@ -328,14 +327,6 @@ describe('the right to write to a volume', () => {
     assert.equal(a.holding().get('v'), 2);
   });
 
-  it('is adopted from an older release, which has left the annotations of an earlier boot', async () => {
-    await a.stop();
-    await client.update(LEASES, { ...lease(), spec: { ...lease().spec, renewTime: '2030-01-01T00:00:00.000000Z' } });
-    const upgraded = await machine('a', 'second boot');
-    await upgraded.acquire('v');
-    assert.equal(upgraded.holding().get('v'), 2);
-  });
-
   it('stays with its frozen writers when all machines were apart, although its holder rejoins last', async () => {
     const update = client.update.bind(client);
     client.update = (resource, object) =>
@@ -406,11 +397,10 @@ describe('the right to write to a volume', () => {
       assert.equal(deadlines.get('a'), Infinity);
     });
 
-    it('is not taken after a third peer has joined unnoticed, not even by an older release', async () => {
+    it('is not taken after a third peer has joined unnoticed', async () => {
       await a.stop();
       peers = ['a', 'b', 'c'];
       await refused(b, /keeps it without a majority/);
-      assert.equal(lease().metadata.annotations?.[LEAST_SNAPSHOT], '3.0');
     });
 
     it('gets a deadline when the agent ends because its peer was removed', async () => {
