@@ -52,7 +52,7 @@ function importProblems(file) {
     if (
       /^cli\/commands\/(agent|backup|restore|store|check|link-witness|install|uninstall|reset|upgrade)\.ts$/.test(path)
     )
-      allowed.push('agent', 'admin/offline', 'security/identity', ...FEATURE_COMMANDS);
+      allowed.push('agent', 'admin/offline', 'security/identity', 'security/ca/has-identity.js', ...FEATURE_COMMANDS);
     if (!allowed.some((prefix) => to === prefix || to.startsWith(`${prefix}/`)))
       problems.push(`${file}: must not import ${target}`);
   }

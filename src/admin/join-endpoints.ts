@@ -16,7 +16,7 @@ import type { PeerId } from '../p2p/transport.js';
 import { handleJoin } from '../security/ca/join-server.js';
 import { parseToken, createToken } from '../security/ca/token.js';
 import type { Keyring } from '../security/identity/keyring.js';
-import { formatRefusal, FIRST_FORMAT, FORMATS } from '../store/formats.js';
+import { formatRefusal, FIRST_FORMAT, FORMATS } from '../api/formats.js';
 import type { ObjectReader } from '../store/object-store.js';
 import type { Replica } from '../store/replication/replica.js';
 import type { AdminDeps } from './routes.js';
@@ -29,7 +29,7 @@ export interface JoinPolicyDeps extends ComponentBase, Pick<JoinsDeps, 'mesh' | 
   /** No machine gets the keys during a rotation. */
   readonly rotation: { closedFor(what: string): string | undefined; refuseWhileRunning(what: string): void };
   /** `refusal` says why no worker may join now. */
-  readonly workers: { exist(): boolean; refusal(): string | undefined };
+  readonly workers: { refusal(): string | undefined };
 }
 
 export const isWorkerIn = (store: ObjectReader, name: string): boolean =>
@@ -60,7 +60,6 @@ export function joinEndpoints(
   });
   const joinDeps = {
     isWorker: (name: string) => isWorkerIn(replica, name),
-    hasWorkers: () => deps.workers.exist(),
     clock,
     random,
     log,

@@ -1,6 +1,6 @@
 /**
- * Passes the requests of `skein upgrade`, `skein chaos` and `skein peer` on to a worker, or to a peer that the command
- * cannot reach itself. `/skein/v1/via/NAME/skein/v1/upgrade` is `/skein/v1/upgrade` of that peer.
+ * Passes the requests of `skein upgrade`, `skein chaos` and `skein peer` on to a worker, a witness, or a peer that
+ * the command cannot reach itself. `/skein/v1/via/NAME/skein/v1/upgrade` is `/skein/v1/upgrade` there.
  *
  * The caller is authorized here, for the whole path. The other peer sees an administrator's certificate, so only these
  * paths pass.
@@ -14,6 +14,8 @@ import type { NodeServers } from '../cluster/network/node-servers.js';
 import type { RouteCall } from '../control/apiserver/http/routes.js';
 import { sendBytes } from '../control/apiserver/http/response.js';
 import { ADMIN, type CertificatePem, type ClusterCa } from '../security/ca/authority.js';
+import type { PeerMesh } from '../p2p/peer-mesh.js';
+import { askWitness } from './witness-upgrades.js';
 
 const FORWARDED = ['skein/v1/status', 'skein/v1/upgrade', 'skein/v1/chaos', 'skein/v1/role'];
 const USER = 'system:skein:forwarder';
@@ -23,6 +25,7 @@ const MAX_ANSWER_BYTES = 16 * 2 ** 20;
 export interface PeerForwarderDeps {
   readonly clock: Clock;
   readonly servers: Pick<NodeServers, 'api'>;
+  readonly mesh: Pick<PeerMesh, 'peers' | 'openStream'>;
   /** The CA that signs now. */
   readonly ca: () => Pick<ClusterCa, 'issueClient'>;
 }
@@ -41,10 +44,19 @@ export class PeerForwarder {
     const [name = '', ...segments] = call.rest.split('/');
     const path = segments.join('/');
     if (!FORWARDED.includes(path)) throw notFoundPath();
-    const { status, body } = await this.exchange(name, `/${path}${call.url.search}`, call).catch((error: unknown) => {
+    const witness = this.deps.mesh.peers().find((peer) => peer.witness && peer.name === name && peer.connection);
+    if (witness && path !== 'skein/v1/upgrade') throw notFoundPath();
+    const answer = witness ? this.toWitness(witness.id, call) : this.exchange(name, `/${path}${call.url.search}`, call);
+    const { status, body } = await answer.catch((error: unknown) => {
       throw new ApiError(503, 'ServiceUnavailable', `cannot reach the peer ${name}: ${errorText(error)}`);
     });
     await sendBytes(call.request, call.response, status, body);
+  }
+
+  private async toWitness(id: string, { request, url, upload }: RouteCall): Promise<Answer> {
+    const archive = { sha256: url.searchParams.get('sha256') ?? '', content: upload };
+    const { status, body } = await askWitness(this.deps.mesh, id, request.method === 'GET' ? undefined : archive);
+    return { status, body: Buffer.from(JSON.stringify(body ?? {})) };
   }
 
   private async exchange(name: string, path: string, { request, response, upload }: RouteCall): Promise<Answer> {

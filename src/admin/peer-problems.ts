@@ -1,5 +1,5 @@
 /** Gathers a peer's list of problems: from the store, from its own components, and from the other peers' heartbeats. */
-import { releaseOf, UNNAMED_WITNESS_RELEASE } from '../api/features/version.js';
+import { releaseOf, UNNAMED_RELEASE } from '../api/features/version.js';
 import { peerProblems, type PeerWarnings } from '../api/problems/peer.js';
 import type { ComponentBase } from '../client/component.js';
 import { attributesOf } from '../cluster/liveness.js';
@@ -26,7 +26,7 @@ export function createPeerProblems(
     others().flatMap((member) => {
       const { witness, version } = attributesOf(member);
       if (!witness || typeof version !== 'string' || member.liveness === 'dead') return [];
-      return { name: member.name, release: releaseOf(version) ?? UNNAMED_WITNESS_RELEASE };
+      return { name: member.name, release: releaseOf(version) ?? UNNAMED_RELEASE };
     });
   const noticed = () => [
     { PodsUnreachable: sites.warnings(), PeerUnconnected: mesh.warnings() },

@@ -2,7 +2,7 @@
 import { warningTexts, type PeerWarnings } from '../api/problems/peer.js';
 import type { Member, MembershipView } from '../p2p/membership-view.js';
 import type { Refusal } from '../p2p/libp2p/refusals.js';
-import { FORMATS } from '../store/formats.js';
+import { FORMATS } from '../api/formats.js';
 import { holderOf, type PeerRegistry } from '../store/replication/peer-registry.js';
 import type { Replica } from '../store/replication/replica.js';
 import { attributesOf } from '../cluster/liveness.js';

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { badRequest, conflict, tooLarge } from '../api/errors.js';
+import { rollbackRefusal } from '../api/previous-release.js';
 import { systemCommand, type Command } from '../platform/host/command.js';
 import { HOME } from '../installation/layout.js';
 import { OWN_ROOT, pack, shipsNode, sumOf } from '../installation/program.js';
@@ -22,9 +23,11 @@ const HASH = /^[0-9a-f]{64}$/;
 const archivePath = (hash: string) => join(HOME, 'archives', `${hash}.tar.gz`);
 
 export interface UpgradesDeps {
-  readonly calls: NodeCalls;
+  readonly calls: Pick<NodeCalls, 'call'>;
   readonly command?: Command;
   readonly isFullPeer: (node: string) => boolean;
+  /** The format in which this peer's store writes. */
+  readonly level?: () => number;
 }
 
 export interface UpgradeOrder {
@@ -70,6 +73,8 @@ export class Upgrades {
         await rm(file, { force: true });
         throw badRequest(error.message);
       });
+      const refusal = rollbackRefusal(build.slice(0, build.lastIndexOf('-')), this.deps.level?.() ?? 0);
+      if (refusal !== undefined) throw badRequest(refusal);
       await switchTo(command, build);
       return { build };
     } finally {
@@ -118,6 +123,12 @@ export class Upgrades {
     }
   }
 }
+
+/** For a witness, which calls no node and so takes an archive only from its caller. */
+export const ownUpgrades = new Upgrades({
+  calls: { call: () => Promise.reject(new Error('a witness calls no node')) },
+  isFullPeer: () => false,
+});
 
 let isPacking = false;
 

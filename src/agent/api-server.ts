@@ -66,11 +66,16 @@ function adminDeps(peer: Peer, features: PeerFeatures): Omit<AdminDeps, 'importI
     history: { registry, past: (key) => replica.past(key), deletedIn: (...args) => replica.deletedIn(...args), fresh },
     logs: { clock, nodes, open: (node, path, signal) => api.nodes.open(node, path, signal) },
     conflicts: { registry, conflicts: () => replica.conflicts, fresh },
-    upgrades: new Upgrades({ calls: servers.calls, isFullPeer: (name) => isFullPeerIn(replica, name) }),
+    upgrades: new Upgrades({
+      calls: servers.calls,
+      isFullPeer: (name) => isFullPeerIn(replica, name),
+      level: () => replica.level,
+    }),
     network: (test) => sites.reports.collect(test),
     forwarder: new PeerForwarder({
       clock,
       ca: () => keyring.ca,
+      mesh: mesh.peerMesh,
       // A worker's API port leads to a peer.
       servers: { api: (name) => (isWorkerIn(replica, name) ? servers.kubelet(name) : servers.api(name)) },
     }),

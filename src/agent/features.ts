@@ -19,6 +19,7 @@ import { createRegistry } from '../features/registry/feature.js';
 import { createKeyRotation } from '../features/rotation/feature.js';
 import { createShutdown } from '../features/shutdown/feature.js';
 import { createWorkers } from '../features/workers/feature.js';
+import { createMigrations } from '../features/levels/feature.js';
 import type { Peer } from './peer.js';
 
 export type PeerFeatures = ReturnType<typeof createFeatures>;
@@ -70,7 +71,8 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
   const alerts = createAlerts({ ...base, replica, problems, fresh: () => reads.fresh(undefined), nodeName, clusterId });
   const builds = createBuilds(servers.calls, replica);
   const points = { routes: projectDataRoutes({ ...base, client, calls: servers.calls }) };
-  const upkeep = [shutdown, reboots, alerts, rebalancing, points];
+  const migrations = createMigrations({ ...base, client, replica, dataDir, isNew: peer.newCluster !== undefined });
+  const upkeep = [migrations, shutdown, reboots, alerts, rebalancing, points];
   const all = combineFeatures([rotation, workers, registry, builds, backups, projects, federation, ...upkeep, noticed]);
 
   return {
@@ -78,7 +80,7 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
     warnings,
     problems,
     /** What a join depends on. */
-    joins: { rotation, workers: { exist: () => directory.size > 0, refusal: () => workers.refusal() } },
+    joins: { rotation, workers: { refusal: () => workers.refusal() } },
     /** What this peer's node depends on. */
     node: { peerMesh: workers.pathMesh, registry, roles: shutdown.roles },
   };

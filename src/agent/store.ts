@@ -8,7 +8,7 @@ import { createWritePipeline, type WritePipeline } from '../control/apiserver/pi
 import { DEFAULT_ADMISSION } from '../security/admission/default-plugins.js';
 import type { NodeIdentity } from '../security/ca/identity-store.js';
 import type { Disk } from '../store/disk.js';
-import { FORMATS } from '../store/formats.js';
+import { FORMATS } from '../api/formats.js';
 import { Replica } from '../store/replication/replica.js';
 import type { ComponentBase } from '../client/component.js';
 import { workerGuards } from '../features/workers/guards.js';

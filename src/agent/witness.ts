@@ -28,7 +28,8 @@ import { PeerSearch } from '../cluster/peer-search.js';
 import { aborted, logOf } from './process.js';
 import { replicaSettings } from './replica-settings.js';
 import { witnessNetwork } from '../cluster/witness/witness-network.js';
-import { removeDamagedStores, scrubStore } from '../cluster/witness/scrub.js';
+import { removeDamagedStores } from '../cluster/witness/damaged-stores.js';
+import { witnessUpgrades } from '../admin/witness-upgrades.js';
 import { JoinForwarder } from '../cluster/joining/join-forwarder.js';
 import { enrolWitness } from '../cluster/joining/witness-identity.js';
 import type { RunOptions } from '../platform/host/run-options.js';
@@ -49,7 +50,6 @@ export async function runWitness(config: AgentConfig, { signal, onProgress, onRe
   await address.prefer(enrolment.joinedFrom);
   const gate = new PeerAllowlist();
   const store = join(config.dataDir, 'store');
-  await scrubStore(base, store);
   keepFewTexts();
   const mesh = createMesh(base, config, address, listenHostOf(config, address), enrolment, gate, {
     version: witnessVersion(packageVersion()),
@@ -83,7 +83,8 @@ export async function runWitness(config: AgentConfig, { signal, onProgress, onRe
   const gatekeeper = new PeerAllowlistEnforcer(base, gate, mesh, replica, removed);
   const gateway = new JoinForwarder(base, mesh.peerMesh, { host: listenHostOf(config, address), port: config.apiPort });
   const rotation = createWitnessRotation(base, { mesh, replica, gate, identity: enrolment.identity }, config.dataDir);
-  const services = [address, rotation.early, ...mesh.services, replica, search, gatekeeper, gateway, rotation];
+  const early = [address, rotation.early, witnessUpgrades(mesh.peerMesh)];
+  const services = [...early, ...mesh.services, replica, search, gatekeeper, gateway, rotation];
   const group = new ServiceGroup('witness', services, log);
   mesh.gossipState(replica);
   const forget = address.onChange(() => mesh.announce());

@@ -1,33 +1,44 @@
-/** Which releases may run beside this one. Pure. */
+/**
+ * All that this release does for the one before it, which may run beside it (ADR 20). Each release empties this file
+ * below its first section, and deletes what the compiler then shows. Pure.
+ */
 import { SERVED_MINOR } from './features/gates.js';
-import { releaseOf, UNNAMED_WITNESS_RELEASE } from './features/version.js';
+import { releaseOf, UNNAMED_RELEASE } from './features/version.js';
 import { annotatedList, COPIED_VOLUMES } from './skein/docker-annotations.js';
 import { wordsSecretOf } from './skein/hidden-words.js';
 import type { Container, PodTemplateSpec } from './types/core-v1.js';
 
-/** The oldest release from which a running cluster is upgraded. Each release raises it. */
+/** The oldest release that may run beside this one, and the highest level that it knows. */
 export const PREVIOUS_RELEASE = '0.5.0';
+export const PREVIOUS_LEVEL = 1;
 
-export interface Announcement {
-  readonly name: string;
-  /** As a Node's `kubeletVersion`; absent until the machine has announced it. */
-  readonly version?: string | undefined;
-  readonly witness?: boolean | undefined;
+/** Negative for a release before the previous one. */
+const compareToPrevious = (release: string): number =>
+  release === UNNAMED_RELEASE ? -1 : release.localeCompare(PREVIOUS_RELEASE, 'en', { numeric: true });
+
+/** Both are false for what runs no release of skein, such as an upstream kubelet, or has not said yet. */
+export const isTooOld = (release: string | undefined): boolean =>
+  release !== undefined && compareToPrevious(release) < 0;
+export const awaitsUpgrade = (release: string | undefined): boolean =>
+  release !== undefined && compareToPrevious(release) <= 0;
+
+/** Why a peer at that level cannot change to that release. */
+export function rollbackRefusal(release: string, level: number): string | undefined {
+  if (isTooOld(release)) return `there is no way back to a release before ${PREVIOUS_RELEASE}`;
+  const isLate = awaitsUpgrade(release) && level > PREVIOUS_LEVEL;
+  return isLate ? `the cluster is at level ${level}, which ${release} cannot read` : undefined;
 }
 
-/** Returns `NAME (RELEASE)` for each machine that runs an older release. An upstream kubelet runs none. */
-export function olderThanPrevious(machines: readonly Announcement[]): string[] {
-  return machines.flatMap(({ name, version, witness }) => {
-    const release = releaseOf(version) ?? (witness && version !== undefined ? UNNAMED_WITNESS_RELEASE : undefined);
-    const isOlder = release !== undefined && release.localeCompare(PREVIOUS_RELEASE, 'en', { numeric: true }) < 0;
-    return isOlder ? [`${name} (${release})`] : [];
-  });
-}
+/** Why a machine that announces this version may not take part, worded about that machine. */
+export const releaseRefusal = (version: unknown): string | undefined =>
+  typeof version === 'string' && isTooOld(releaseOf(version))
+    ? `it runs a release before ${PREVIOUS_RELEASE}: stop it, and run this cluster's \`skein install\` there`
+    : undefined;
 
 // The store, the mesh and joins.
 
-/** A peer of 0.5.0 takes a joiner that does not say this for one that serves Kubernetes 1.32. */
-export const JOINER_KUBERNETES = { kubernetes: SERVED_MINOR } as const;
+/** A peer of 0.5.0 takes a joiner that does not say this for one that serves Kubernetes 1.32 and knows no workers. */
+export const JOINER_CLAIMS = { kubernetes: SERVED_MINOR, knowsWorkers: true } as const;
 
 /**
  * The 36 of `v1.36.4+skein`, for the peer registry. A peer of 0.5.0 falls back to Kubernetes 1.32 while a registered

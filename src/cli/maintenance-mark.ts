@@ -91,17 +91,24 @@ export function whileUpgrading<T>(
   context: Pick<CliContext, 'clock' | 'stderr'>,
   work: () => Promise<T>,
 ): Promise<T> {
-  const { clock } = context;
+  return whileMarked(client, { node, reason: 'upgrade', limitMs }, context, async () => {
+    await refuseDuringMaintenance(client, node, context);
+    return work();
+  });
+}
+
+export async function refuseDuringMaintenance(
+  client: Cluster,
+  machine: string,
+  { clock }: Pick<CliContext, 'clock'>,
+): Promise<void> {
   const check = (tries: number): Promise<string | undefined> =>
     otherMaintenance(client, clock.nowMs()).catch(async (error: unknown) => {
       if (tries === TRIES || isForbidden(error)) throw error;
       await clock.sleep(RETRY_MS);
       return check(tries + 1);
     });
-  return whileMarked(client, { node, reason: 'upgrade', limitMs }, context, async () => {
-    const other = await check(1);
-    if (other !== undefined)
-      throw new CliError(`${node} was not upgraded, because ${other}: run this again afterwards`);
-    return work();
-  });
+  const other = await check(1);
+  if (other !== undefined)
+    throw new CliError(`${machine} was not upgraded, because ${other}: run this again afterwards`);
 }

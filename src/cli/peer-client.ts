@@ -73,7 +73,7 @@ export async function connectToPeer(
   return found ?? (await connect({ ...flags, server: urlOf(peer) }, context, options)).client;
 }
 
-/** Returns a client for a worker's upgrade and role routes, which the server that the flags select forwards. */
+/** A client for a worker's or a witness's upgrade and role routes, which the selected server forwards. */
 export async function connectToWorker(name: string, flags: ConnectionFlags, context: CliContext): Promise<HttpClient> {
   return (await connect({ ...flags, server: forwardedTo(name, flags, context) }, context)).client;
 }

@@ -1,9 +1,21 @@
 /** The cluster's level as a component sees it. Only `api/previous-release.ts` says what follows from it. */
 import type { Service } from '../base/lifecycle.js';
+import { isNotFound } from '../api/errors.js';
 import { CONFIGMAPS } from '../api/resource.js';
 import { LEVEL_NAME, LEVEL_NAMESPACE, levelIn } from '../api/skein/cluster-level.js';
 import type { ConfigMap } from '../api/types/core-v1.js';
+import type { Client } from './client.js';
 import { Informer } from './informer.js';
+
+/** Has every migration run again, for objects that came from elsewhere and may be of any release. */
+export async function repeatMigrations(client: Pick<Client, 'patch'>): Promise<void> {
+  await client
+    .patch(CONFIGMAPS, LEVEL_NAMESPACE, LEVEL_NAME, 'merge', { data: { migration: '0' } })
+    .catch((error: unknown) => {
+      // Without the record, all of them are still to run.
+      if (!isNotFound(error)) throw error;
+    });
+}
 
 export class ClusterLevel implements Service {
   readonly name = 'cluster-level';

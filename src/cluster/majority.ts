@@ -11,6 +11,7 @@ import type { KindPolicies, Partition } from '../store/kind-policy.js';
 import type { ObjectKey, WriteExecutor, WriteReply, WriteTransaction } from '../store/object-store.js';
 import { deepEqual, desiredOf } from '../store/record.js';
 import { REGISTRY_OBJECT, type PeerRegistry, type MajorityStanding } from '../store/replication/peer-registry.js';
+import { raiseLevel, type LevelRaise } from './level-raise.js';
 import { majorityState, withoutMajority, type MajorityState } from './majority-state.js';
 import { stricter } from './partitions.js';
 import { removePeer, type PeerRemoval } from './peer-removal.js';
@@ -37,7 +38,7 @@ export interface MajorityDeps {
 }
 
 /** The fields of a request that the guard checks. */
-interface Request extends Partial<PeerRemoval> {
+interface Request extends Partial<PeerRemoval & LevelRaise> {
   readonly confirmMajority?: boolean;
   readonly subresource?: string;
   readonly group?: string;
@@ -63,6 +64,7 @@ export function majorityExecutor(executor: WriteExecutor, deps: MajorityDeps): W
     if (!standing) return executor(transaction, submitted);
     const request = submitted as Request;
     if (request.removePeer) return removePeer(transaction, standing, request.removePeer);
+    if (request.raiseLevel) return raiseLevel(transaction, standing, request.raiseLevel);
     if (request.confirmMajority) return { code: 200, body: {}, warnings: [], majority: true };
     const guard = new Guard(transaction, request, deps.policies, standing, refusals);
     const reply = executor(guard, submitted);

@@ -1,9 +1,11 @@
 /**
  * Whom this peer talks to, of those that the cluster's CA has signed for: nobody who was removed (`skein peer remove`),
- * nobody whose build cannot read what is written here, and nobody whose cluster writes what this build cannot read.
+ * nobody whose build cannot read what is written here, nobody whose cluster writes what this build cannot read, and
+ * nobody whose release is too old to run beside this one.
  * Both sides judge formats alike, so both say so. Before the store is read nobody is known to be removed; then it is
  * made up for.
  */
+import { releaseRefusal } from '../api/previous-release.js';
 import type { Clock } from '../base/clock.js';
 import type { VersionRange } from '../base/version-range.js';
 import type { Service } from '../base/lifecycle.js';
@@ -12,7 +14,7 @@ import type { Refusal } from '../p2p/libp2p/refusals.js';
 import type { MembershipView } from '../p2p/membership-view.js';
 import type { PeerId, PeerInfo } from '../p2p/transport.js';
 import { ResourceObserver } from '../store/resource-observer.js';
-import { FIRST_FORMAT, FORMATS, formatRefusal, type Formats } from '../store/formats.js';
+import { FIRST_FORMAT, FORMATS, formatRefusal, type Formats } from '../api/formats.js';
 import type { Replica } from '../store/replication/replica.js';
 import { REGISTRY_OBJECT, type PeerRegistry } from '../store/replication/peer-registry.js';
 import { REVOKED_PEERS } from '../store/replication/revoked-peer.js';
@@ -22,6 +24,9 @@ import { REVOKED_PEERS } from '../store/replication/revoked-peer.js';
  * is waiting for the response.
  */
 const FAREWELL_MS = 1_000;
+
+/** A peer announces its release only once it is connected, so a refused one is let in this often to say it again. */
+const RECONSIDER_MS = 30_000;
 
 /** Peers of all releases recognize this refusal by its text. */
 export const REMOVED = 'removed from the cluster; it may join again with an empty data directory';
@@ -41,6 +46,8 @@ export function registeredNames(
 export class PeerAllowlist {
   private readonly revoked = new Set<string>();
   private readonly listeners: (() => void)[] = [];
+  /** @internal By peer, why its release is refused. */
+  readonly outdated = new Map<string, string>();
   private level = FIRST_FORMAT;
   private only: ReadonlySet<string> | undefined;
 
@@ -58,7 +65,9 @@ export class PeerAllowlist {
     if (this.revoked.has(id)) return REMOVED;
     if (this.only?.has(id) === false)
       return 'a key rotation began without this peer; when it has finished, join again with a new token';
-    return formats && formatRefusal(this.own, { formats, level: FIRST_FORMAT });
+    if (!formats) return undefined;
+    const outdated = formats.newest < this.formats.newest ? this.outdated.get(id) : undefined;
+    return outdated ?? formatRefusal(this.own, { formats, level: FIRST_FORMAT });
   }
 
   /** Returns why a hello's formats are refused; undefined when they are accepted. */
@@ -105,6 +114,8 @@ export class PeerAllowlistEnforcer implements Service {
   readonly name = 'gatekeeper';
   private readonly follower: ResourceObserver;
   private stops: (() => void)[] = [];
+  /** By peer, the timer after which its release is asked for again. */
+  private readonly reconsiderations = new Map<string, () => void>();
 
   /** @param onRemoved this peer itself was removed: it has to end. */
   constructor(
@@ -134,12 +145,14 @@ export class PeerAllowlistEnforcer implements Service {
   }
 
   async start(): Promise<void> {
-    this.stops = [this.mesh.membership.onChange(() => this.forgetDead())];
+    const { membership } = this.mesh;
+    this.stops = [membership.onChange(() => this.forgetDead()), membership.onChange(() => this.refuseOutdated())];
+    this.refuseOutdated();
     await this.follower.start();
   }
 
   async stop(): Promise<void> {
-    for (const stop of this.stops.splice(0)) stop();
+    for (const stop of [...this.stops.splice(0), ...this.reconsiderations.values()]) stop();
     await this.follower.stop();
   }
 
@@ -152,6 +165,21 @@ export class PeerAllowlistEnforcer implements Service {
     this.mesh.transport.enforceDenials();
     for (const id of added) this.mesh.transport.forget(id as PeerId);
     this.forgetDead();
+  }
+
+  private refuseOutdated(): void {
+    const { gate, mesh } = this;
+    for (const { id, attributes } of mesh.membership.members()) {
+      const reason = releaseRefusal(attributes['version']);
+      if (reason === undefined || gate.outdated.has(id)) continue;
+      gate.outdated.set(id, reason);
+      const reconsider = () => {
+        mesh.membership.forget(id);
+        gate.outdated.delete(id);
+      };
+      this.reconsiderations.set(id, this.deps.clock.timer(RECONSIDER_MS, reconsider));
+      mesh.transport.enforceDenials();
+    }
   }
 
   private onLevel(level: number): void {

@@ -7,7 +7,7 @@ import type { VersionRange } from '../base/version-range.js';
 import { registeredMinorOf } from '../api/previous-release.js';
 import type { MembershipView } from '../p2p/membership-view.js';
 import type { PeerId, Transport } from '../p2p/transport.js';
-import { FIRST_FORMAT, FORMATS } from '../store/formats.js';
+import { FIRST_FORMAT, FORMATS } from '../api/formats.js';
 import { pack, unpack } from '../store/log-entry.js';
 import type { PeerNetwork } from '../store/replication/context.js';
 

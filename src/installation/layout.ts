@@ -2,8 +2,8 @@
  * Where an installation keeps what. Builds lie side by side, and one link says which of them runs:
  *
  * ```
- * /opt/skein/builds/0.2.0-1a2b3c4d/   program (and its Node.js)
- * /opt/skein/current                  -> builds/0.2.0-1a2b3c4d
+ * /opt/skein/builds/1.2.3-1a2b3c4d/   program (and its Node.js)
+ * /opt/skein/current                  -> builds/1.2.3-1a2b3c4d
  * /opt/skein/start                    what the unit starts: see trial.ts
  * /opt/skein/before.json              what the machine was like, for `skein uninstall`
  * ```

@@ -15,7 +15,7 @@ export class InvalidReleaseError extends Error {
   readonly code = 'ERR_NO_PROGRAM';
 }
 
-/** Returns a name such as `0.2.0-1a2b3c4d`: the version, and a suffix that distinguishes builds of one version. */
+/** Returns a name such as `1.2.3-1a2b3c4d`: the version, and a suffix that distinguishes builds of one version. */
 export async function buildOf(root: string): Promise<string> {
   const id = await readFile(join(root, 'bundle/build'), 'utf8').catch(() => undefined);
   const about = await readFile(join(root, 'package.json'), 'utf8').catch(() => undefined);

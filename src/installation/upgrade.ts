@@ -1,6 +1,6 @@
 /**
  * One machine's part of an upgrade: an archive is unpacked as a build beside the others, and the service restarts with
- * it on trial (trial.ts). If this is interrupted at any point, the machine runs either the old build or the new one.
+ * it on trial (trial.ts). If this is interrupted at any point, the machine runs either this build or the next.
  */
 import { existsSync } from 'node:fs';
 import { readFile, realpath, rm } from 'node:fs/promises';
@@ -37,9 +37,8 @@ async function tryBuild(command: Command, place: string): Promise<string | undef
   const version = await ask('--version');
   if (version.code !== 0) return `does not run on this machine (${process.arch}): ${said(version)}`;
   const settings = await ask('agent', '--config', CONFIG, '--dry-run');
-  // A build that does not support `--dry-run` is accepted unchecked.
-  if (settings.code === 0 || settings.stderr.includes('--dry-run')) return undefined;
-  return `rejects this machine's settings in ${CONFIG}: ${said(settings).replace(/^error: /, '')}`;
+  if (settings.code === 0) return undefined;
+  return `cannot run with this machine's settings or its cluster: ${said(settings).replace(/^error: /, '')}`;
 }
 
 /** Puts the archive's build beside the others; returns its name. Nothing that runs is touched. */
@@ -61,7 +60,7 @@ export async function stageArchive(command: Command, archive: string): Promise<s
 
 /**
  * Plans the switch to another build. Pure. The machine may lose power after any of these steps: the next start runs
- * either the old build or the new one, and the upgrade can be requested again.
+ * either this build or the next, and the upgrade can be requested again.
  */
 export function planSwitch(present: string, next: string): Action[] {
   return [

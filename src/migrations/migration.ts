@@ -23,12 +23,13 @@ export interface Change {
 
 /**
  * The changes are made in order, and then planned again until there are none. They stop at the first that fails, and a
- * kill may come after any of them, so `plan` must continue from every such state. It is pure.
+ * kill may come after any of them, so `plan` must continue from every such state. After a restore it also sees
+ * objects that later migrations have changed. It is pure.
  */
 export interface ObjectPart {
   readonly reads: readonly Source[];
   plan(objects: Objects): readonly Change[];
-  /** What only the user can bring up to date, each with the step to take. `skein upgrade` refuses while there is any. */
+  /** What only the user can bring up to date, each with the step to take. An upgrade is refused while there is any. */
   obstacles?(objects: Objects): readonly string[];
 }
 
@@ -56,5 +57,5 @@ export interface Migration {
   /** The level whose objects it writes. Its object part waits until the cluster has that level. */
   readonly level: number;
   /** An agent that has nothing to migrate loads none of this code. */
-  load(): Promise<Parts>;
+  readonly load: () => Promise<Parts>;
 }

@@ -2,6 +2,7 @@
 import type { Migration } from './migration.js';
 
 export const MIGRATIONS: readonly Migration[] = [
+  { number: 1, name: 'witness-secrets', level: 1, load: () => import('./0001-witness-secrets.js') },
   { number: 20, name: 'volume-lease-notes', level: 1, load: () => import('./0020-volume-lease-notes.js') },
   { number: 21, name: 'shell-guards', level: 1, load: () => import('./0021-shell-guards.js') },
   { number: 22, name: 'root-haproxy', level: 1, load: () => import('./0022-root-haproxy.js') },

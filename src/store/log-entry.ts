@@ -6,7 +6,7 @@ import { crc32 } from 'node:zlib';
 import { Packr, RESET_BUFFER_MODE, Unpackr } from 'msgpackr';
 import { pooledBuffer } from '../base/buffer-pool.js';
 import { isWithin, type VersionRange } from '../base/version-range.js';
-import { FIRST_FORMAT, FORMATS } from './formats.js';
+import { FIRST_FORMAT, FORMATS } from '../api/formats.js';
 import type { Revision } from './object-store.js';
 import type { SeenWrites } from './seen-writes.js';
 import type { Stamp } from './stamp.js';

@@ -4,7 +4,7 @@
  * stays decoded. Most peers never read most objects of a large cluster, and tombstones are hardly ever read.
  */
 import type { VersionRange } from '../base/version-range.js';
-import { FIRST_FORMAT } from './formats.js';
+import { FIRST_FORMAT } from '../api/formats.js';
 import { formatOf, unsealed } from './log-entry.js';
 import type { Revision } from './object-store.js';
 import { Pack, type PackedRecords } from './pack.js';

@@ -8,7 +8,7 @@
  */
 import { createCipheriv, createDecipheriv, createHmac, randomBytes } from 'node:crypto';
 import { DiskUnavailable } from './disk.js';
-import { FIRST_FORMAT } from './formats.js';
+import { FIRST_FORMAT } from '../api/formats.js';
 import { seal, unseal, UnreadableData } from './log-entry.js';
 import { META } from './replication/storage.js';
 

@@ -9,7 +9,7 @@ import { systemClock } from '../../src/base/clock.js';
 import { silentLogger } from '../../src/base/log.js';
 import { noMetrics } from '../../src/base/metrics.js';
 import { seededRandom } from '../../src/base/random.js';
-import { FORMATS } from '../../src/store/formats.js';
+import { FORMATS } from '../../src/api/formats.js';
 import { LevelDisk } from '../../src/store/level-disk.js';
 import { START } from '../../src/store/log-entry.js';
 import { keyString, type ObjectKey, type WriteExecutor } from '../../src/store/object-store.js';

@@ -25,7 +25,7 @@ import { loadIdentity, type NodeIdentity } from '../../src/security/ca/identity-
 import { issueMembership } from '../../src/security/ca/join-server.js';
 import { isSignedBy } from '../../src/security/ca/pem.js';
 import { parseToken } from '../../src/security/ca/token.js';
-import { FORMATS } from '../../src/store/formats.js';
+import { FORMATS } from '../../src/api/formats.js';
 import { skein } from '../unit/cli/terminal.js';
 import type { Json } from './harness/api.js';
 import { ADDRESS, localAgents, type LocalAgent } from './harness/local-agent.js';

@@ -10,7 +10,7 @@ import { dump } from './harness/report.js';
 import { eachGoesOn } from './harness/steps.js';
 import { eventually } from '../support/eventually.js';
 import { describeFailures, WriteLoad } from './harness/write-load.js';
-import { makeNextBuild } from './upgrade/next-build.js';
+import { LEVEL, makeNextBuild, NEXT_LEVEL } from './upgrade/next-build.js';
 import { MAIN as THIS_BUILD } from './harness/program.js';
 
 const CONFIG_MAPS = '/api/v1/namespaces/default/configmaps';
@@ -80,17 +80,30 @@ describe('a rolling upgrade', function () {
     await eventually('the third knows which builds the others are', 20_000, async () => {
       const { peers } = await agent(3).status();
       const seen = peers.map(({ name, formats, build }: Json) => [name, formats.newest, build ?? 'this'].join(' '));
-      return seen.toSorted().join() === 'peer-1 2 next,peer-2 2 next,peer-3 1 this';
+      return seen.toSorted().join() === `peer-1 ${NEXT_LEVEL} next,peer-2 ${NEXT_LEVEL} next,peer-3 ${LEVEL} this`;
     });
     await restart(2, THIS_BUILD);
     await restart(3, next.main);
-    assert.deepEqual(await levels(), [1, 1, 1]);
+    assert.deepEqual(await levels(), [LEVEL, LEVEL, LEVEL]);
+    assert.match(await agent(3).skein(next.main, 'status'), /^Upgrade: +waiting for peer-2$/m);
   });
 
-  it('writes the new format when the last peer knows it', async () => {
+  it('says until when it can go back, once the last peer is upgraded', async () => {
     await restart(2, next.main);
+    const { value: deadline } = await eventually('a deadline', 60_000, async () => {
+      const [, until] =
+        /^Upgrade: +you can go back until (\S+);/m.exec(await agent(1).skein(next.main, 'status')) ?? [];
+      return until;
+    });
+    assert.equal(Math.round((Date.parse(deadline) - Date.now()) / 3_600_000), 7 * 24);
+    assert.deepEqual(await levels(), [LEVEL, LEVEL, LEVEL]);
+  });
+
+  it('writes the new format when the upgrade is finished', async () => {
+    await agent(2).skein(next.main, 'upgrade', '--finish');
+    assert.doesNotMatch(await agent(2).skein(next.main, 'status'), /^Upgrade:/m);
     await eventually('the level to rise everywhere', 60_000, async () =>
-      (await levels()).every((level) => level === 2),
+      (await levels()).every((level) => level === NEXT_LEVEL),
     );
     await restart(1, next.main);
   });
@@ -118,7 +131,10 @@ describe('a rolling upgrade', function () {
     await agent(3).stop();
     const { code, stderr } = await agent(3).runToEnd(THIS_BUILD);
     assert.equal(code, 1, stderr);
-    assert.match(stderr, /the store has format 2, and this build of skein knows 1: .*newer build that wrote it/);
+    assert.match(
+      stderr,
+      new RegExp(`has format ${NEXT_LEVEL}, and this build of skein knows 1–${LEVEL}: .*newer build that wrote it`),
+    );
     await agent(3).start(next.main);
     await Promise.all(agents.map((one) => one.ready(3)));
   });
@@ -128,6 +144,6 @@ describe('a rolling upgrade', function () {
     const [stranger] = await localAgents(1, folder, 'old');
     const { code, stderr } = await (stranger as LocalAgent).runToEnd(THIS_BUILD, '--join', token);
     assert.equal(code, 1, stderr);
-    assert.match(stderr, /knows format 1 and the cluster is at level 2: upgrade it/);
+    assert.match(stderr, new RegExp(`knows format 1–${LEVEL} and the cluster is at level ${NEXT_LEVEL}: upgrade it`));
   });
 });

@@ -44,6 +44,13 @@ describe('a witness', function () {
     await second.ready(3);
     const releases = (await second.status()).peers.map(({ version }: Json) => releaseOf(version));
     assert.deepEqual(releases, Array(3).fill(packageVersion()));
+    const upgrade = `/skein/v1/via/${witness.name}/skein/v1/upgrade`;
+    assert.equal((await (await second.open()).get(upgrade)).onTrial, false);
+    // The witness's own answer, although it has not read all of a large archive.
+    await assert.rejects(
+      (await second.open()).call('POST', `${upgrade}?sha256=x`, 'x'.repeat(2 ** 20)),
+      /must be the SHA-256/,
+    );
     await first.kill();
     const api = await second.open();
     const write = () => api.call('POST', LEASES, { metadata: { generateName: 'lease-' } });

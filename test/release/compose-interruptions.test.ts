@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { RELEASE } from '../../src/cli/git/objects.js';
+import { RUNNER_RELEASE } from '../../src/api/skein/git-sources.js';
 import { renewRunners } from '../../src/cli/git/renewal.js';
 import { connect } from '../../src/cli/connection.js';
 import type { CliContext } from '../../src/cli/context.js';
@@ -176,9 +176,9 @@ describe('an interrupted deployment', function () {
       };
       try {
         const { spec } = await get('/apis/apps/v1/namespaces/git-bank/deployments/runner');
-        assert.equal(spec.template.metadata.annotations[RELEASE], packageVersion());
+        assert.equal(spec.template.metadata.annotations[RUNNER_RELEASE], packageVersion());
         assert.equal(await renew(), '');
-        const patch = { spec: { template: { metadata: { annotations: { [RELEASE]: 'earlier' } } } } };
+        const patch = { spec: { template: { metadata: { annotations: { [RUNNER_RELEASE]: 'earlier' } } } } };
         await kubectl('-n', 'git-bank', 'patch', 'deployment/runner', '-p', JSON.stringify(patch));
         const commit = await push('two');
         await reaches('bank', 'two,one');

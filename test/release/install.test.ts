@@ -8,6 +8,7 @@ import type { Json } from '../e2e/harness/api.js';
 import { must } from '../e2e/harness/command.js';
 import { defaultKubectl } from '../e2e/harness/kubectl.js';
 import { note } from '../e2e/harness/report.js';
+import { archiveIn } from './install/release.js';
 import { ARCHIVE, Machine, trial, useMachines, within } from './install/trial.js';
 
 /** Nothing listens here, so any attempt to send an alert shows as a failure of the receiver. */
@@ -126,7 +127,7 @@ function describeUpgrade(): void {
 }
 
 function describeUpgradeFromOlderRelease(): void {
-  describe('an upgrade from an older release, while a pod writes to a replicated volume', () => {
+  describe('an upgrade from the previous release, while a pod writes to a replicated volume', () => {
     let original: string[][];
 
     const kubectl = (args: string, input?: string) =>
@@ -146,6 +147,15 @@ function describeUpgradeFromOlderRelease(): void {
       return lines.length;
     }
 
+    const buildIn = async (archive: string) =>
+      (await must('tar', ['-xzOf', archive, '--wildcards', '*/bundle/build'])).trim();
+
+    async function assertWriterRanOn(): Promise<void> {
+      const count = await within(60, 'the writer answers', written);
+      await within(60, 'the writer goes on', async () => (await written()) > count);
+      assert.deepEqual(await identity(), original);
+    }
+
     before('start the writer and upgrade', async () => {
       await within(60, 'all nodes are ready', hasReadyNodes(first, machines.length));
       assert.ok(defaultKubectl, '--from needs kubectl on PATH');
@@ -157,11 +167,7 @@ function describeUpgradeFromOlderRelease(): void {
       await within(180, 'the writer writes', async () => (await written()) > 50);
       await kubectl('uncordon trial1');
       original = await identity();
-      // The older release may lack `skein alerts`. Alerts begin when an upgraded peer runs the controllers.
-      await kubectl(
-        'create secret generic -n kube-system skein-alerts-trial --type skein.dev/alert-receiver ' +
-          `--from-literal type=webhook --from-literal url=${ALERT_URL}`,
-      );
+      await first.must(`echo ${ALERT_URL} | skein alerts add trial --type webhook`);
       await first.must(`skein upgrade ${await first.put(ARCHIVE)}`);
       await within(60, 'the writer runs after the upgrade', written);
     });
@@ -169,16 +175,26 @@ function describeUpgradeFromOlderRelease(): void {
     after('delete the writer', () => kubectl('delete --timeout 120s deployment/writer pvc/numbers'));
 
     it('reaches every machine', async () => {
-      await assertAllRun((await must('tar', ['-xzOf', ARCHIVE, '--wildcards', '*/bundle/build'])).trim());
+      await assertAllRun(await buildIn(ARCHIVE));
     });
 
-    it('does not restart the writer', async () => {
-      assert.deepEqual(await identity(), original);
+    it('keeps the writer running, with its data', assertWriterRanOn);
+
+    it('can go back, and forward again', async () => {
+      await within(60, 'a deadline', first.succeeds('skein status | grep "you can go back until"'));
+      const previous = archiveIn(trial.from ?? '');
+      await first.must(`skein upgrade ${await first.put(previous)}`);
+      await assertAllRun(await buildIn(previous));
+      await first.must(`skein upgrade ${await first.put(ARCHIVE)}`);
+      await assertWriterRanOn();
     });
 
-    it('keeps the data, and the volume writable', async () => {
-      const count = await written();
-      await within(60, 'the writer goes on', async () => (await written()) > count);
+    it('is finished on command, after which the previous release is refused', async () => {
+      await first.must('skein upgrade --finish');
+      assert.match(await first.must('skein status'), /^Level: +2$/m);
+      await assertWriterRanOn();
+      await assertFails(first, `skein upgrade ${await first.put(archiveIn(trial.from ?? ''))}`, /level 2/);
+      await assertAllRun(await buildIn(ARCHIVE));
     });
 
     it('lets a drain move the writer to its replica with all data', async () => {
@@ -281,11 +297,13 @@ function describeUninstall(): void {
 
     const [second] = otherPeers;
     if (second && trial.by === 'archive' && !trial.from)
-      it('lets the machine return as a witness without an engine, and leave again', async () => {
+      it('lets the machine return as a witness without an engine, be upgraded, and leave again', async () => {
         await first.must('cat >token', await second.must('skein token create'));
         await first.must('systemctl stop docker.socket docker containerd');
         await first.must('skein/bin/skein install --witness --join @token');
         await within(30, 'the witness is registered', second.succeeds('skein peer list | grep "trial1 (witness)"'));
+        await second.must(`skein upgrade ${await second.putBuild('witnessbuild')}`);
+        await assertAllRun('witnessbuild');
         await first.must('skein uninstall --yes');
       });
   });

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { cp, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { FORMATS } from '../../src/api/formats.js';
 import { must } from '../e2e/harness/command.js';
 import { Clone } from '../e2e/harness/git-server.js';
 import { eachGoesOn } from '../e2e/harness/steps.js';
@@ -52,6 +53,15 @@ for (const file of readdirSync(FIXTURES)) {
       await Promise.all(cluster.agents.map((agent) => agent.start()));
       await cluster.allReady();
       await hasRows(ROWS);
+    });
+
+    it('are migrated to the newest level while the database runs', async () => {
+      const pod = () => kubectl('get', 'pods', '-o=jsonpath={.items[*].status.containerStatuses[*].containerID}');
+      const before = await pod();
+      await skein('upgrade', '--finish');
+      assert.equal((await (await cluster.api(1)).get('/skein/v1/status')).level, FORMATS.newest);
+      await hasRows(ROWS);
+      assert.equal(await pod(), before);
     });
 
     it('have a copy that takes over with a new row', async () => {

@@ -3,7 +3,7 @@
  * the faults of it, and what must hold (docs/internals/adr/0020).
  */
 import type { VersionRange } from '../../src/base/version-range.js';
-import { FORMATS } from '../../src/store/formats.js';
+import { FORMATS } from '../../src/api/formats.js';
 import { formatOf, START } from '../../src/store/log-entry.js';
 import { FRAME_RANGE } from '../../src/store/replication/frame-log.js';
 import { levelOf, REGISTRY_KEY, registryOf, type PeerRegistry } from '../../src/store/replication/peer-registry.js';
@@ -27,6 +27,17 @@ export const NEXT = Object.freeze({ oldest: FORMATS.oldest, newest: FORMATS.newe
 /** How often somebody looks after peers that nobody talks to because they are too old, in milliseconds. */
 const TEND_MS = 200;
 
+/** Has every sequencer ask for the next level all the time, so that only its own check holds the level back. */
+export function keepRaising(cluster: SimCluster): void {
+  let requests = 0;
+  cluster.every(TEND_MS, () => {
+    for (const { id, formats, replica } of cluster.up) {
+      if (formats !== NEXT || replica.leader !== id || replica.registry?.level === NEXT.newest) continue;
+      replica.write(`raise-${++requests}`, { raiseLevel: NEXT.newest }).catch(() => undefined);
+    }
+  });
+}
+
 export class Upgrades implements Trait {
   readonly problems: string[] = [];
   private highest: number = FORMATS.newest;
@@ -37,6 +48,7 @@ export class Upgrades implements Trait {
     private readonly note: (what: string) => void,
     private readonly completes: boolean,
   ) {
+    keepRaising(cluster);
     cluster.every(20, () => this.look());
     cluster.every(TEND_MS, () => this.tend());
   }

@@ -2,7 +2,7 @@
 import type { PeerAllowlist } from '../../src/cluster/peer-allowlist.js';
 import type { Admission } from '../../src/p2p/libp2p/admission.js';
 import type { PeerInfo } from '../../src/p2p/transport.js';
-import type { Formats } from '../../src/store/formats.js';
+import type { Formats } from '../../src/api/formats.js';
 import { pack, unpack } from '../../src/store/log-entry.js';
 
 export const admissionOf = (gate: PeerAllowlist, distrusts?: (peer: string) => boolean): Admission => ({

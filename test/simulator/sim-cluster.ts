@@ -22,7 +22,7 @@ import { Membership } from '../../src/p2p/membership.js';
 import type { PeerId, Transport } from '../../src/p2p/transport.js';
 import type { DocumentLimits } from '../../src/store/crdt/document.js';
 import type { Disk } from '../../src/store/disk.js';
-import { FORMATS } from '../../src/store/formats.js';
+import { FORMATS } from '../../src/api/formats.js';
 import type { KindPolicies, KindPolicy } from '../../src/store/kind-policy.js';
 import { DEFAULT_REPLICA_OPTIONS } from '../../src/store/replication/context.js';
 import { Replica, type ReplicaSettings } from '../../src/store/replication/replica.js';

@@ -18,6 +18,7 @@ import type { UserInfo } from '../../src/security/authn/user.js';
 import type { ClusterFacts } from '../../src/security/ca/join-protocol.js';
 import { createToken, parseToken, type JoinToken } from '../../src/security/ca/token.js';
 import type { Replica } from '../../src/store/replication/replica.js';
+import { FORMATS } from '../../src/api/formats.js';
 import type { SimKeys } from './sim-keys.js';
 
 const TOKEN_MS = 3_600_000;
@@ -64,6 +65,7 @@ export function createWorkerApi(base: ComponentBase, { id, replica, pipeline, ke
     fresh: () => reads.fresh(undefined),
     hasMajority: () => majorityState(replica.registry, replica.view?.voters ?? []).held,
     forward: () => undefined,
+    level: () => replica.level,
   };
   const service: Service = {
     name: 'worker-api',
@@ -89,6 +91,7 @@ export function createWorkerApi(base: ComponentBase, { id, replica, pipeline, ke
         tokenSecret: token.secret,
         publicKey: publicKey.toString('base64'),
         node: { metadata: { name } },
+        formats: [FORMATS.oldest, FORMATS.newest],
       };
       return joinWorker(deps, Buffer.from(JSON.stringify(body)));
     },

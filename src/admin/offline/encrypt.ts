@@ -9,6 +9,7 @@ import { META } from '../../store/replication/storage.js';
 import { SealedDisk } from '../../store/sealed-disk.js';
 import { guardIn, holdsSecrets } from '../../store/sealing.js';
 import { createStoreKey, readStoreKey } from '../../security/identity/store-key.js';
+import { removeStoreCopy } from '../../migrations/store-copy.js';
 import { storePathOf } from './store-files.js';
 
 const BATCH = 256;
@@ -36,6 +37,8 @@ export async function encryptStore(dataDir: string): Promise<number | undefined>
     }
     // This record is written last, because it marks the work as complete.
     if (note) batch.push({ type: 'put', key: META, value: note });
+    // The copy has the Secrets in clear text.
+    await removeStoreCopy(dataDir);
     await flush();
     await level.compact();
     return count;

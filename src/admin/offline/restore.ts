@@ -15,6 +15,7 @@ import { LevelDisk, markOf } from '../../store/level-disk.js';
 import type { ObjectRecord } from '../../store/record.js';
 import { SealedDisk } from '../../store/sealed-disk.js';
 import { NEXT_STORE_KEY_FILE, STORE_KEY_FILE, storeKeyFor } from '../../security/identity/store-key.js';
+import { STORE_COPY } from '../../migrations/store-copy.js';
 import { membersOf } from './backup-bundle.js';
 import { withSavedPaths } from './changed-records.js';
 import { checkBackup, recordsIn, type BackupSummary } from './backup-saving.js';
@@ -28,6 +29,7 @@ import { lockStore } from '../../store/level/view.js';
 const OF_A_CLUSTER = [
   'store',
   'store.mark',
+  STORE_COPY,
   STORE_KEY_FILE,
   NEXT_STORE_KEY_FILE,
   'pki',

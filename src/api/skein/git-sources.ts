@@ -18,6 +18,8 @@ export const SETTINGS = 'settings';
 export const STATUS = 'status';
 export const KEYS = 'keys';
 export const RUNNER = 'runner';
+/** On the runner's pod: the releases that the cluster's nodes ran when it was started, separated by commas. */
+export const RUNNER_RELEASE = 'git.skein.dev/release';
 /** A ConfigMap in each project's namespace, for those who may read only that. */
 export const REPORT = 'git.skein.dev';
 /** The directory in which a source's repository appears, under the name of the source. */

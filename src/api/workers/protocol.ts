@@ -97,6 +97,8 @@ export type FeedMessage =
 export interface FeedHello {
   /** For each bucket, the {@link combine}d hashes of the shared objects that the worker has. */
   readonly digests: readonly number[];
+  /** The oldest and the newest level that its build knows; only the first if absent. */
+  readonly formats?: readonly [number, number];
 }
 
 export const BUCKETS = 256;
@@ -126,6 +128,8 @@ export interface WorkerJoinRequest {
   readonly publicKey: string;
   /** The Node to register, with the labels and taints of the worker's settings. */
   readonly node: KubeObject;
+  /** See {@link FeedHello.formats}. */
+  readonly formats?: readonly [number, number];
   /** For a worker that rejoins: its cluster, and its earlier key with that key's signature of the new one. */
   readonly clusterId?: string;
   readonly previous?: { readonly publicKey: string; readonly signature: string };

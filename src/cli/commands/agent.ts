@@ -20,6 +20,9 @@ import { ensureGuard } from '../../platform/host/writer-guard.js';
 import { CONFIG } from '../../installation/layout.js';
 import { markRunningWorker } from '../../installation/running-agent.js';
 import { listenForStop } from '../../features/shutdown/signals.js';
+import { silentLogger } from '../../base/log.js';
+import { migrateMachine } from '../../migrations/machine.js';
+import { hasJoined } from '../../security/ca/has-identity.js';
 import { takeRole } from '../../features/workers/role.js';
 
 /** The placeholder for the value in help texts, if the type does not imply one. */
@@ -113,10 +116,12 @@ export function configure(command: Command, context: CliContext): void {
     if (dryRun !== true) return runUntilStopped(settings, file, context);
     const config = readConfig(settings, file, context);
     if (file !== CONFIG) return;
-    // This check is all that an earlier release runs of a new build before it stops for the upgrade.
+    // This check is all that the running agent asks of a new build before it stops for the upgrade.
     const { encryptionProblem } = await import('../../installation/encryption.js');
     const problem = runsPods(config) ? await encryptionProblem(systemCommand, config, false) : undefined;
-    if (problem !== undefined) throw new CliError(problem);
+    const { runningClusterRefusal } = await import('../upgrade-check.js');
+    const refusal = problem ?? (await runningClusterRefusal(config.dataDir, context));
+    if (refusal !== undefined) throw new CliError(refusal);
   });
 }
 
@@ -132,12 +137,18 @@ async function runUntilStopped(
   await ensureGuard(given.dataDir);
   hideToken(flags['join']);
   const warn = (text: string) => void context.stderr.write(`warning: ${text}\n`);
+  const hasRun = hasJoined(given.dataDir);
   const { isWorker, config } = await takeRole(given, warn).catch((error: unknown) => Promise.reject(oneLine(error)));
   if (config.witness || isWorker) {
     restartFrugal();
     saveMemory();
   }
   if (isWorker) markRunningWorker(config.dataDir, warn);
+  const role = config.witness ? 'witness' : isWorker ? 'worker' : 'peer';
+  const log = { ...silentLogger, warn: (text: string, fields = {}) => warn(`${text} ${JSON.stringify(fields)}`) };
+  await migrateMachine({ role, dataDir: config.dataDir, command: systemCommand, log }, hasRun).catch((error: unknown) =>
+    Promise.reject(oneLine(error)),
+  );
   setMemoryBudget(usableMemoryBytes());
   keepAllocatorToItself();
   // A full agent does this in its own thread.

@@ -10,6 +10,8 @@ import { rangeText, type VersionRange } from '../../base/version-range.js';
 import type { BackupHealth } from '../../api/backups/summary.js';
 import { ApiError, isForbidden } from '../../api/errors.js';
 import { PROTECTIONS, type Protection } from '../../api/federation/protection.js';
+import { ROLLBACK_DAYS, type UpgradeProgress } from '../../api/skein/cluster-level.js';
+import { printable } from '../../base/printable.js';
 import { NETWORK_PATH, type NetworkReport } from '../../api/skein/network-report.js';
 import { scheduleTable } from '../printers/backups.js';
 import { columns } from '../printers/columns.js';
@@ -30,7 +32,7 @@ export interface ClusterStatus {
   readonly head?: string | number;
   readonly peers: readonly PeerStatus[];
   readonly warnings: readonly string[];
-  /** Added here from `GET /skein/v1/problems`. It covers the warnings, and is absent with an older release. */
+  /** Added here from `GET /skein/v1/problems`. It covers the warnings. */
   readonly problems?: ProblemList | undefined;
   /** Peers of which a majority is needed to change what must never exist twice. */
   readonly registered?: readonly {
@@ -40,7 +42,6 @@ export interface ClusterStatus {
     readonly witness?: boolean;
   }[];
   readonly majority?: { readonly held: boolean };
-  /** Absent from releases that do not know workers. */
   readonly workers?: readonly WorkerStatus[];
   /** Added here from `GET /skein/v1/network`. */
   readonly network?: NetworkReport;
@@ -51,6 +52,8 @@ export interface ClusterStatus {
   readonly backups?: readonly BackupHealth[];
   /** The format in which the cluster writes. */
   readonly level?: number;
+  /** Absent when no upgrade is under way. */
+  readonly upgrade?: UpgradeProgress;
 }
 
 interface ClusterView {
@@ -102,7 +105,7 @@ export function configure(command: Command, context: CliContext): void {
           context.stdout.write(problemsText(problems) || `The namespace ${namespace} has no problems.\n`);
         });
       if (!own) return;
-      // An older release has no such report, and a user may be allowed the status alone.
+      // A user may be allowed the status alone.
       const optional = (error: unknown) => {
         if (!(error instanceof ApiError)) throw error;
       };
@@ -139,8 +142,16 @@ export function statusText(status: ClusterStatus, nowMs = 0): string {
 
 type NameOf = (id: string | null | undefined) => string;
 
+function upgradeText({ target, waitingFor, canGoBack, rollbackUntil, failure }: UpgradeProgress): string {
+  if (failure !== undefined) return `cannot finish ${failure}`;
+  if (!canGoBack) return `migrating to level ${target}`;
+  if (waitingFor.length > 0) return `waiting for ${waitingFor.join(', ')}`;
+  const until = rollbackUntil === undefined ? `for ${ROLLBACK_DAYS} days` : `until ${rollbackUntil}`;
+  return `you can go back ${until}; then the level rises to ${target}`;
+}
+
 function summaryRows(
-  { cluster, self, view, mode, leader, revision, head, peers, level }: ClusterStatus,
+  { cluster, self, view, mode, leader, revision, head, peers, level, upgrade }: ClusterStatus,
   nameOf: NameOf,
 ) {
   const rows = [
@@ -148,6 +159,7 @@ function summaryRows(
     ['Asked peer:', mode ? `${self.name} (${mode})` : self.name],
     ['Sequencer:', nameOf(leader ?? view?.epoch.leader)],
     ...(level === undefined ? [] : [['Level:', `${level}`]]),
+    ...(upgrade ? [['Upgrade:', printable(upgradeText(upgrade))]] : []),
     [
       'Revision:',
       head === undefined || String(head) === String(revision) ? `${revision}` : `${revision} (newest known: ${head})`,

@@ -1,26 +1,27 @@
 /**
- * `skein upgrade`: another build on all peers, one after the other, and then on the workers; stops at the first that
- * does not take it.
+ * `skein upgrade`: another build on all peers, one after the other, and then on the witnesses and workers; stops at
+ * the first that does not take it.
  */
 import { createReadStream } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import type { Command } from 'commander';
-import { isNotFound } from '../../api/errors.js';
-import { olderThanPrevious, PREVIOUS_RELEASE } from '../../api/previous-release.js';
-import { NODES } from '../../api/resource.js';
-import { printable } from '../../base/printable.js';
+import { ApiError } from '../../api/errors.js';
+import { ROLLBACK_DAYS } from '../../api/skein/cluster-level.js';
+import { poll } from '../../base/poll.js';
 import type { HttpClient } from '../../client/http-client.js';
 import type { UpgradeState } from '../../installation/upgrade.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { CliError } from '../failure.js';
+import { CliError, UsageError } from '../failure.js';
 import { renewRunners } from '../git/renewal.js';
-import { whileUpgrading } from '../maintenance-mark.js';
+import { refuseDuringMaintenance, whileUpgrading } from '../maintenance-mark.js';
 import { connectToPeer, connectToWorker } from '../peer-client.js';
 import { openRelease, type Archive } from '../release-archives.js';
 import { progress } from '../service.js';
+import { upgradeRefusal } from '../upgrade-check.js';
+import { finishUpgrade } from '../upgrade-finish.js';
 
 const PATH = '/skein/v1/upgrade';
 /** How long a peer may take until it is whole again with the new build. */
@@ -48,14 +49,22 @@ interface Status {
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
     .description(
-      'Upgrade all peers, one at a time, and then the workers; pods keep running. A machine that does not become ready rolls back, and the upgrade ' +
+      'Upgrade all peers, one at a time, and then the witnesses and workers; pods keep running. A machine that does not become ready rolls back, and the upgrade ' +
         'stops there. Run it again to resume.',
     )
     .argument(
-      '<release...>',
+      '[release...]',
       'Release or `npm pack` archive, one for each CPU architecture; or a version to download from SKEIN_URL',
     )
-    .action((releases: string[], flags: ConnectionFlags) => upgrade(releases, flags, context));
+    .option(
+      '--finish',
+      `Migrate the cluster's data now, not ${ROLLBACK_DAYS} days after the upgrade. There is no way back afterwards`,
+    )
+    .action(async (releases: string[], flags: ConnectionFlags & { readonly finish?: true }) => {
+      if (releases.length === 0 && !flags.finish) throw new UsageError('name a release, or give --finish');
+      if (releases.length > 0) await upgrade(releases, flags, context);
+      if (flags.finish) await finishUpgrade((await connect(flags, context)).client, context);
+    });
 }
 
 async function upgrade(releases: readonly string[], flags: ConnectionFlags, context: CliContext): Promise<void> {
@@ -79,7 +88,8 @@ async function upgradeAll(archives: readonly Archive[], flags: ConnectionFlags, 
       `${away.join(', ')} cannot be reached: bring it back first, or remove it with \`skein peer remove\`; nothing was changed`,
     );
   }
-  await checkReleases(client, status);
+  const refusal = await upgradeRefusal(client, status.peers);
+  if (refusal !== undefined) throw new CliError(`${refusal}; nothing was changed`);
   const peers = orderOf(status);
   const clients = new Map<string, HttpClient>();
   await Promise.all(peers.map(async (peer) => clients.set(peer.name, await connectToPeer(peer, flags, context))));
@@ -97,8 +107,11 @@ async function upgradeAll(archives: readonly Archive[], flags: ConnectionFlags, 
     const peer = clients.get(name);
     if (peer) await upgradeOne({ name, client: peer, size: peers.length });
   }
-  const witnesses = status.peers.flatMap(({ name, witness }) => (witness ? [name] : []));
-  say(`all peers run the new build${witnesses.length > 0 ? `; install it on ${witnesses.join(', ')} by hand` : ''}`);
+  say('all peers run the new build');
+  for (const { name } of status.peers.filter(({ witness }) => witness)) {
+    await refuseDuringMaintenance(client, name, context);
+    await upgradeWitness(name, archives, flags, context);
+  }
   const { workers = [] } = status;
   for (const batch of batchesOf(workers.filter(({ ready }) => ready))) {
     const results = await Promise.allSettled(
@@ -128,7 +141,7 @@ export function batchesOf<T>(workers: readonly T[]): T[][] {
   return batches;
 }
 
-/** The sequencer is upgraded last, so that leadership changes only once. Witnesses accept no upgrade requests. Pure. */
+/** The sequencer is upgraded last, so that leadership changes only once. Pure. */
 export function orderOf({ peers, leader }: Pick<Status, 'peers' | 'leader'>): readonly Peer[] {
   const rank = ({ id }: Peer) => Number(id === leader);
   return peers.filter(({ witness }) => !witness).toSorted((a, b) => rank(a) - rank(b) || (a.name < b.name ? -1 : 1));
@@ -139,26 +152,26 @@ function missingOf({ peers, registered = [] }: Status): string[] {
   return registered.filter(({ id }) => !alive.has(id)).map(({ name }) => name);
 }
 
-/** Nodes count while they are away too, because they would return beside the new release. */
-async function checkReleases(client: HttpClient, { peers }: Status): Promise<void> {
-  const nodes = (await client.list(NODES)).items.map(({ metadata, status }) => ({
-    name: metadata.name,
-    version: status?.nodeInfo?.kubeletVersion,
-  }));
-  const older = olderThanPrevious([...nodes, ...peers.filter(({ witness }) => witness)]);
-  if (older.length === 0) return;
-  throw new CliError(
-    `upgrade ${printable(older.join(', '))} to ${PREVIOUS_RELEASE} first, with that release's \`skein upgrade\` or \`skein install\`, ` +
-      'or remove what is gone with `skein peer remove`; nothing was changed',
-  );
+/** A witness gets each archive from this command, and gives it to nobody. */
+async function upgradeWitness(name: string, archives: readonly Archive[], flags: ConnectionFlags, context: CliContext) {
+  const client = await connectToWorker(name, flags, context);
+  try {
+    const state = await client.connection.json<UpgradeState>({ path: PATH }).catch((error: unknown) => {
+      if (!(error instanceof ApiError)) throw error;
+    });
+    if (state?.build !== undefined) await upgradePeer({ name, client }, archives, new Map(), context);
+    else
+      progress(context)(
+        `${name}: this witness takes no upgrade from here: run the new build's \`skein install\` there`,
+      );
+  } finally {
+    client.close();
+  }
 }
 
 async function checkPeer(name: string, client: HttpClient, outcome = 'nothing was changed'): Promise<void> {
-  const state = await client.connection.json<UpgradeState>({ path: PATH }).catch((cause: unknown) => {
-    if (isNotFound(cause)) return undefined;
-    throw cause;
-  });
-  if (state?.build !== undefined) return;
+  const state = await client.connection.json<UpgradeState>({ path: PATH });
+  if (state.build !== undefined) return;
   throw new CliError(
     `the agent on ${name} is not a service made by \`skein install\`: run the new build's \`skein install\` there once; ${outcome}`,
   );
@@ -168,8 +181,7 @@ interface Target {
   readonly name: string;
   readonly client: HttpClient;
   /**
-   * Peers that it must see when it is whole; absent for a worker, whose build stays on trial until it has reached a
-   * peer.
+   * Peers that it must see when it is whole; absent for a worker or a witness, which answers through a peer.
    */
   readonly size?: number;
 }
@@ -202,7 +214,7 @@ async function upgradePeer(
     return say(`${name}: runs ${build}`);
   }
   throw new CliError(
-    `${name} rejected the release and still runs the old build: ${refusal instanceof Error ? refusal.message : String(refusal)}`,
+    `${name} rejected the release and keeps its build: ${refusal instanceof Error ? refusal.message : String(refusal)}`,
     1,
     {
       cause: refusal,
@@ -225,26 +237,25 @@ async function send({ connection }: HttpClient, { file, hash }: Archive, source:
 
 /** Waits until the peer runs the build permanently and sees all the others. Throws if it rolled back, or on timeout. */
 async function untilWhole({ name, client, size }: Target, build: string, { clock }: CliContext): Promise<void> {
-  const deadlineMs = clock.monotonicMs() + PEER_LIMIT_MS;
-  for (;;) {
+  await poll(clock, POLL_MS, PEER_LIMIT_MS, async (isLate) => {
     const state = await ask<UpgradeState>(client, PATH);
     if (state?.failed !== undefined) {
       throw new CliError(
-        `${name} rolled back to ${state.build}: ${state.failed}. The remaining ${size === undefined ? 'workers' : 'peers'} were not upgraded`,
+        `${name} rolled back to ${state.build}: ${state.failed}. The remaining ${size === undefined ? 'machines' : 'peers'} were not upgraded`,
       );
     }
     if (state?.build === build && !state.onTrial) {
-      if (size === undefined) return;
+      if (size === undefined) return true;
       const status = await ask<Status>(client, '/skein/v1/status');
-      if (status?.view?.members.length === size) return;
+      if (status?.view?.members.length === size) return true;
     }
-    if (clock.monotonicMs() > deadlineMs) {
+    if (isLate()) {
       throw new CliError(
         `${name} is not ready after ${PEER_LIMIT_MS / 60_000} minutes: see \`skein status\` and, there, journalctl -u skein`,
       );
     }
-    await clock.sleep(POLL_MS);
-  }
+    return undefined;
+  });
 }
 
 /** Undefined while the agent restarts. */

@@ -6,6 +6,7 @@ import { INTERNAL_LABEL } from '../../api/skein/compose-labels.js';
 import {
   KEYS,
   RUNNER,
+  RUNNER_RELEASE,
   runnerNamespace,
   SETTINGS,
   SOURCE_LABEL,
@@ -15,8 +16,6 @@ import {
 import { SELF_MAIN, selfContainer } from '../../api/skein/self-image.js';
 
 export const POD_SECURITY = 'pod-security.kubernetes.io/enforce';
-/** On the runner's pod: the cluster's release when it was started. */
-export const RELEASE = 'git.skein.dev/release';
 const RBAC = 'rbac.authorization.k8s.io';
 
 const ref = (group: string, kind: string, namespaced = true): resources.ResourceRef => ({
@@ -50,7 +49,7 @@ export function runnerObjects(source: string, release: string): Wanted[] {
     volumeMounts: [{ name: 'tmp', mountPath: '/tmp' }],
   };
   const template = {
-    metadata: { labels, annotations: { [RELEASE]: release } },
+    metadata: { labels, annotations: { [RUNNER_RELEASE]: release } },
     spec: { serviceAccountName: RUNNER, containers: [container], volumes: [{ name: 'tmp', emptyDir: {} }] },
   };
   return [

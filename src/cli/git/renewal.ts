@@ -2,14 +2,13 @@
 import { isForbidden } from '../../api/errors.js';
 import { releaseOf } from '../../api/features/version.js';
 import { DEPLOYMENTS, NAMESPACES, NODES } from '../../api/resource.js';
-import { RUNNER, RUNNER_LABEL } from '../../api/skein/git-sources.js';
+import { RUNNER, RUNNER_LABEL, RUNNER_RELEASE } from '../../api/skein/git-sources.js';
 import { errorText } from '../../base/log.js';
 import { packageVersion } from '../../platform/host/package-version.js';
 import { printable } from '../../base/printable.js';
 import type { HttpClient } from '../../client/http-client.js';
 import { unless } from '../../compose/deploy/project-client.js';
 import { GitSource } from '../../git/source.js';
-import { RELEASE } from './objects.js';
 
 /** The releases that the nodes run. For a user who may not list them, that of the command line must do. */
 export async function clusterRelease(client: HttpClient): Promise<string> {
@@ -22,8 +21,8 @@ export async function clusterRelease(client: HttpClient): Promise<string> {
 async function renew(source: GitSource, release: string): Promise<boolean> {
   const { client, namespace } = source;
   const runner = await source.find(DEPLOYMENTS, namespace, RUNNER);
-  if (!runner || runner.spec?.template.metadata?.annotations?.[RELEASE] === release) return false;
-  const template = { metadata: { annotations: { [RELEASE]: release } } };
+  if (!runner || runner.spec?.template.metadata?.annotations?.[RUNNER_RELEASE] === release) return false;
+  const template = { metadata: { annotations: { [RUNNER_RELEASE]: release } } };
   await client.patch(DEPLOYMENTS, namespace, RUNNER, 'merge', { spec: { template } });
   return true;
 }

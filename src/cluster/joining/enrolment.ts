@@ -19,8 +19,8 @@ import {
 import { join } from '../../security/ca/join-client.js';
 import { issueMembership } from '../../security/ca/join-server.js';
 import { parseToken } from '../../security/ca/token.js';
-import { JOINER_KUBERNETES } from '../../api/previous-release.js';
-import { FORMATS } from '../../store/formats.js';
+import { JOINER_CLAIMS } from '../../api/previous-release.js';
+import { FORMATS } from '../../api/formats.js';
 import { NAME_TAKEN_FILE } from '../node-name-claim.js';
 import { readFoundingFacts, removeFoundingFacts } from './founding-file.js';
 import type { AddressSettings, MachineNames } from './machine-names.js';
@@ -122,7 +122,7 @@ function joinAs(
   names: MachineNames,
 ) {
   const addresses = [...names.addresses, ...names.dnsNames];
-  const joiner = { nodeName, peerId, addresses, formats: FORMATS, ...JOINER_KUBERNETES };
+  const joiner = { nodeName, peerId, addresses, formats: FORMATS, ...JOINER_CLAIMS };
   return join(clock, token, joiner, { host: config.listenAddress ?? '0.0.0.0', port: config.p2pPort });
 }
 
@@ -185,7 +185,7 @@ async function comeBack(
   const { join: token } = config;
   const parsed = token === undefined ? undefined : parseTokenLoosely(token);
   const { nodeName, peerId } = renewed;
-  const joiner = { nodeName, peerId, addresses: names.addresses, formats: FORMATS, ...JOINER_KUBERNETES };
+  const joiner = { nodeName, peerId, addresses: names.addresses, formats: FORMATS, ...JOINER_CLAIMS };
   return {
     identity: renewed,
     ca,

@@ -12,7 +12,7 @@ import { hasIdentity, WITNESS_FILE } from '../../security/ca/has-identity.js';
 import type { OwnRotation } from '../../security/ca/identity-store.js';
 import type { WitnessGrant } from '../../security/ca/join-protocol.js';
 import { parseToken } from '../../security/ca/token.js';
-import { FORMATS } from '../../store/formats.js';
+import { FORMATS } from '../../api/formats.js';
 import type { EnrolmentSettings } from './enrolment.js';
 import type { MeshEnrolment } from './mesh-admission.js';
 

@@ -102,6 +102,7 @@ export function createWorkers(
       facts: { clusterId, clusterCidr, serviceCidr },
       info,
       refusal,
+      level: () => replica.level,
       issue: (key, worker) => parts.ca().issueWorker(key, workerUser(worker), config.certificateHours * 3_600_000),
       isPeer: (name) => replica.registry?.peers.some((peer) => peer.name === name) === true,
       fresh: () => api.reads.fresh(undefined),

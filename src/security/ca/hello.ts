@@ -15,7 +15,7 @@ interface HelloInstance {
   readonly uptimeMs: number;
 }
 
-/** The formats of builds that do not report theirs. */
+/** What a hello that names no formats is taken for. */
 const UNSAID: PeerFormats = { formats: { oldest: 1, newest: 1 }, level: 1 };
 
 /**
@@ -43,7 +43,7 @@ export function membershipHello(
   );
 }
 
-/** Undefined for older builds, and for a hello that {@link verifyHello} refuses as unreadable. */
+/** Undefined for a hello without one, and for a hello that {@link verifyHello} refuses as unreadable. */
 export function instanceInHello(hello: Uint8Array): HelloInstance | undefined {
   try {
     const { id, uptimeMs } = (JSON.parse(Buffer.from(hello).toString()) as { instance: Record<string, unknown> })
@@ -64,7 +64,7 @@ export function verifyHello(
       readonly ok: true;
       readonly nodeName: string;
       readonly addresses: readonly string[];
-      /** The IP addresses of its machine; older builds do not say. */
+      /** The IP addresses of its machine. */
       readonly hosts?: readonly string[];
       readonly witness?: true;
     } & PeerFormats)

@@ -97,7 +97,6 @@ type Post = (route: JoinRoute, ca: string) => Promise<Asked>;
 const peerFields = ({ formats, ...joiner }: Joiner, csrPem: string) => ({
   ...joiner,
   csrPem,
-  knowsWorkers: true,
   formats: [formats.oldest, formats.newest],
 });
 

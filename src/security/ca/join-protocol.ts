@@ -32,10 +32,6 @@ export interface JoinRequest {
   readonly csrPem: string;
   /** Which formats its build knows; absent from builds that do not say it. */
   readonly formats?: VersionRange;
-  /** The minor version of Kubernetes that its build has; absent from builds that do not say it. */
-  readonly kubernetes?: number;
-  /** Earlier builds would take a worker's certificate for a peer's. */
-  readonly knowsWorkers?: true;
 }
 
 /** What a full peer knows of its cluster besides its own identity. */
@@ -110,8 +106,6 @@ export function parseJoinRequest(body: Uint8Array, witness = false): JoinRequest
   const formats = parseRange(fields?.['formats']);
   return {
     ...(formats ? { formats } : {}),
-    ...(typeof fields?.['kubernetes'] === 'number' ? { kubernetes: fields['kubernetes'] } : {}),
-    ...(fields?.['knowsWorkers'] === true ? { knowsWorkers: true as const } : {}),
     tokenId: text('tokenId'),
     tokenSecret: text('tokenSecret'),
     nodeName,

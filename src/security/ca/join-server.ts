@@ -43,7 +43,6 @@ export interface JoinServerDeps {
   readonly holdersOf: (
     nodeName: string,
   ) => readonly { readonly peerId: string; readonly alive: boolean; readonly witness?: boolean }[];
-  readonly hasWorkers?: () => boolean;
   readonly isWorker?: (nodeName: string) => boolean;
   /** Why a build that knows these formats cannot work with the cluster; undefined when it can. */
   readonly unfit: (formats: VersionRange) => string | undefined;
@@ -114,8 +113,6 @@ async function check(deps: JoinServerDeps, request: JoinRequest, asWitness: bool
   }
   const taken = holders.find(({ peerId, alive }) => alive && peerId !== request.peerId);
   if (taken) throw new JoinError('name-in-use', `the node name "${request.nodeName}" is in use by another live peer`);
-  if (!asWitness && !request.knowsWorkers && deps.hasWorkers?.())
-    throw new JoinError('bad-request', 'the cluster has workers, which this build does not know: upgrade it');
   const unfit = deps.unfit(request.formats ?? FIRST_FORMATS);
   if (unfit !== undefined) throw new JoinError('bad-request', unfit);
 }

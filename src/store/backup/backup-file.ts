@@ -10,7 +10,8 @@
  * section.
  */
 import { createHash } from 'node:crypto';
-import { seal, unseal, type Epoch } from '../log-entry.js';
+import { FORMATS } from '../../api/formats.js';
+import { formatOf, seal, unseal, type Epoch } from '../log-entry.js';
 import type { Revision } from '../object-store.js';
 import { decodeRecord, type ObjectRecord } from '../record.js';
 import { encodeHeld, type HeldRecord } from '../packed-record.js';
@@ -42,6 +43,8 @@ export interface BackupHeader {
   readonly clusterCidr: string;
   readonly serviceCidr: string;
   readonly records: number;
+  /** The cluster's level. The header is written in that format, so that a build which lacks it refuses the backup. */
+  readonly level?: number;
   /** Present only when the keys were requested. */
   readonly keys?: ClusterKeys;
 }
@@ -77,7 +80,7 @@ export async function* writeBackup(
     bytes = 0;
     return chunk;
   };
-  add(MAGIC, ...sectionOf(KINDS.header, seal(header)));
+  add(MAGIC, ...sectionOf(KINDS.header, seal(header, header.level)));
   let count = 0;
   for await (const record of records) {
     add(...sectionOf(KINDS.record, encodeHeld(record)));
@@ -123,6 +126,8 @@ export async function* readBackup(
     hash.update(head).update(body);
     if (!header) {
       if (kind !== KINDS.header) throw damaged('it has no header');
+      if (formatOf(body) > FORMATS.newest)
+        throw new BackupUnreadable('the backup is damaged, or a newer release of skein made it: restore it with that');
       header = unsealed<BackupHeader>(body);
       onHeader(header);
     } else if (kind === KINDS.record) yield recordFrom(body);

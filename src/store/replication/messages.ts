@@ -3,7 +3,7 @@
  * ignores unknown fields and message types, so anything that it must not miss is sent only in a newer format.
  */
 import { commonVersion, isWithin, type VersionRange } from '../../base/version-range.js';
-import { FIRST_FORMAT, FORMATS } from '../formats.js';
+import { FIRST_FORMAT, FORMATS } from '../../api/formats.js';
 import { pack, unpack, type Epoch, type LoggedReply, type Position } from '../log-entry.js';
 import type { Revision, WriteReply } from '../object-store.js';
 import type { SeenWrites } from '../seen-writes.js';

@@ -11,7 +11,7 @@
  */
 import type { VersionRange } from '../../base/version-range.js';
 import type { KubeObject } from '../../api/object.js';
-import { FIRST_FORMAT } from '../formats.js';
+import { FIRST_FORMAT } from '../../api/formats.js';
 import { compareEpochs, sameEpoch, type Epoch } from '../log-entry.js';
 import { keyString, type ObjectKey, type Revision } from '../object-store.js';
 import type { ObjectRecord } from '../record.js';
@@ -24,7 +24,7 @@ export interface RegisteredPeer {
   /** The newest format that the peer's build supports, as last reported; the first format when absent. */
   readonly newest?: number;
   /**
-   * The Kubernetes minor version of the peer's build, as last reported. Absent if only older builds have seen the peer.
+   * The Kubernetes minor version of the peer's build, as last reported. See `registeredMinorOf`.
    */
   readonly kubernetes?: number;
   /** The peer votes, and is not a node. */
@@ -35,9 +35,9 @@ export interface PeerRegistry extends KubeObject {
   readonly peers: readonly RegisteredPeer[];
   readonly epoch: Epoch;
   /**
-   * The format level: the format in which the log and records are written (`formats.ts`), the lowest that all
-   * registered peers have reported supporting. It never decreases, because data written in it remains. The first format
-   * when absent.
+   * The format level: the format in which the log and records are written (`formats.ts`), which all
+   * registered peers have reported supporting. It rises on request, and never decreases, because data written in it
+   * remains. The first format when absent.
    */
   readonly level?: number;
   /**
@@ -117,8 +117,14 @@ export function nextRegistry(
   { nameOf, formatsOf, kubernetesOf, isRevoked, isWitness }: PeerFacts,
 ): PeerRegistry | undefined {
   const { self, epoch, voters } = standing;
-  if (!registry)
-    return foundedRegistry([{ id: self, name: nameOf(self) ?? '', ...release(kubernetesOf?.(self)) }], epoch);
+  if (!registry) {
+    const level = formatsOf(self)?.newest;
+    const founder = { id: self, name: nameOf(self) ?? '', ...release(kubernetesOf?.(self)) };
+    // A new cluster has no release to go back to.
+    return level
+      ? { ...foundedRegistry([{ ...founder, newest: level }], epoch), level }
+      : foundedRegistry([founder], epoch);
+  }
   if (!holdsMajority(registry, voters)) return undefined;
   if (!sameEpoch(registry.epoch, epoch)) return { ...registry, epoch };
   if (!isSettled(registry, standing)) return undefined;
@@ -127,7 +133,7 @@ export function nextRegistry(
   if (barred) return { ...registry, peers: peers.filter((peer) => peer !== barred) };
   const newcomer = voters.find((peer) => !isRevoked(peer) && !peers.some(({ id }) => id === peer));
   if (newcomer === undefined)
-    return nextNames(registry, nameOf) ?? nextReleases(registry, kubernetesOf) ?? nextLevel(registry, formatsOf);
+    return nextNames(registry, nameOf) ?? nextReleases(registry, kubernetesOf) ?? nextFormats(registry, formatsOf);
   const name = nameOf(newcomer) ?? '';
   const former = name === '' ? undefined : nameIn(peers, name);
   const isBack = registry.displaced?.includes(newcomer) === true;
@@ -180,18 +186,14 @@ function nextReleases(registry: PeerRegistry, kubernetesOf: PeerFacts['kubernete
   return peers.some((peer, i) => peer !== registry.peers[i]) ? { ...registry, peers } : undefined;
 }
 
-/**
- * Notes what builds the peers run now, and only then, in a step of its own, raises the level to what all of them know.
- */
-function nextLevel(registry: PeerRegistry, formatsOf: PeerFacts['formatsOf']): PeerRegistry | undefined {
+/** Notes which formats the peers' builds know now. */
+function nextFormats(registry: PeerRegistry, formatsOf: PeerFacts['formatsOf']): PeerRegistry | undefined {
   const known = ({ newest = FIRST_FORMAT }: RegisteredPeer) => newest;
   const peers = registry.peers.map((peer) => {
     const newest = formatsOf(peer.id)?.newest ?? known(peer);
     return newest === known(peer) ? peer : { ...peer, newest };
   });
-  if (peers.some((peer, i) => peer !== registry.peers[i])) return { ...registry, peers };
-  const level = Math.min(...peers.map(known));
-  return level > levelOf(registry) ? { ...registry, level } : undefined;
+  return peers.some((peer, i) => peer !== registry.peers[i]) ? { ...registry, peers } : undefined;
 }
 
 /**

@@ -16,7 +16,7 @@ import type { VersionRange } from '../../base/version-range.js';
 import type { KubeObject, Stored } from '../../api/object.js';
 import type { GroupResource } from '../../api/resource.js';
 import type { Disk } from '../disk.js';
-import { FORMATS } from '../formats.js';
+import { FORMATS } from '../../api/formats.js';
 import type { KindPolicies } from '../kind-policy.js';
 import type { ObjectPast } from '../object-history.js';
 import type { Epoch, Position } from '../log-entry.js';

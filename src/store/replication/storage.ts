@@ -5,7 +5,7 @@
 import { isWithin, rangeText, type VersionRange } from '../../base/version-range.js';
 import type { Disk, DiskOperation } from '../disk.js';
 import { DiskCorrupt, DiskUnavailable } from '../disk.js';
-import { FIRST_FORMAT, FORMATS } from '../formats.js';
+import { FIRST_FORMAT, FORMATS } from '../../api/formats.js';
 import {
   NO_EPOCH,
   samePosition,

@@ -1,24 +1,26 @@
 /**
- * A build of the release after this one: a copy of `dist` in which the formats are bumped. It speaks and writes a second format
+ * A build of the release after this one: a copy of `dist` in which the formats are bumped. It speaks and writes one more format
  * that this build cannot read, and says something more with its heartbeats.
  */
 import { cp, mkdtemp, readFile, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { FORMATS } from '../../../src/api/formats.js';
 import { ROOT } from '../harness/lab.js';
 
+export const [LEVEL, NEXT_LEVEL] = [FORMATS.newest, FORMATS.newest + 1];
 const SCRAMBLED = '.map((byte) => byte ^ 0x5a)';
 
 /** Each text occurs once in its file. */
 const CHANGES: Readonly<Record<string, readonly (readonly [from: string, to: string])[]>> = {
-  'store/formats.js': [['newest: 1 }', 'newest: 2 }']],
+  'api/formats.js': [[`newest: ${LEVEL} }`, `newest: ${NEXT_LEVEL} }`]],
   'store/log-entry.js': [
-    ['out.set(body, 5)', `out.set(format === 2 ? body${SCRAMBLED} : body, 5)`],
-    ['bytes.subarray(5)', `(bytes[0] === 2 ? bytes.subarray(5)${SCRAMBLED} : bytes.subarray(5))`],
+    ['out.set(body, 5)', `out.set(format === ${NEXT_LEVEL} ? body${SCRAMBLED} : body, 5)`],
+    ['bytes.subarray(5)', `(bytes[0] === ${NEXT_LEVEL} ? bytes.subarray(5)${SCRAMBLED} : bytes.subarray(5))`],
   ],
   'store/replication/messages.js': [
-    ['pack([format, message])', 'pack(format === 2 ? [format, "next", message] : [format, message])'],
-    ['= decoded[1]', '= decoded[0] === 2 ? decoded[2] : decoded[1]'],
+    ['pack([format, message])', `pack(format === ${NEXT_LEVEL} ? [format, "next", message] : [format, message])`],
+    ['= decoded[1]', `= decoded[0] === ${NEXT_LEVEL} ? decoded[2] : decoded[1]`],
   ],
   'agent/peer.js': [['version: withRelease(', 'build: "next", version: withRelease(']],
 };

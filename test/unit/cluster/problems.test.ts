@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { releaseOf, UNNAMED_WITNESS_RELEASE, witnessVersion } from '../../../src/api/features/version.js';
+import { releaseOf, UNNAMED_RELEASE, witnessVersion } from '../../../src/api/features/version.js';
 import { releaseProblems } from '../../../src/api/problems/fleet.js';
 import type { World } from '../../../src/api/problems/problem.js';
 import { createNodeLiveness } from '../../../src/cluster/liveness.js';
@@ -39,13 +39,13 @@ describe('a peer whose store reports trouble', () => {
 
 describe('the release of a witness', () => {
   const nodes = [{ metadata: { name: 'h1' }, status: { nodeInfo: { kubeletVersion: 'v1.36.4+skein.0.5.0' } } }];
-  const causes = (release = UNNAMED_WITNESS_RELEASE) =>
+  const causes = (release = UNNAMED_RELEASE) =>
     releaseProblems({ list: () => nodes, witnesses: [{ name: 'w', release }] } as unknown as World).map(
       ({ cause }) => cause,
     );
 
   it('is a problem if it is not that of the nodes', () => {
     assert.deepEqual(causes(releaseOf(witnessVersion('0.5.0'))), []);
-    assert.deepEqual(causes(releaseOf('witness')), ['It runs 0.4.0 or older on the witness w; 0.5.0 on h1.']);
+    assert.deepEqual(causes(releaseOf('witness')), ['It runs 0.5.0 on h1; unnumbered on the witness w.']);
   });
 });

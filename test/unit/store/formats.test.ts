@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { commonVersion, parseRange, rangeText } from '../../../src/base/version-range.js';
-import { formatRefusal, type Formats } from '../../../src/store/formats.js';
+import { formatRefusal, FORMATS, type Formats } from '../../../src/api/formats.js';
 import { LevelDisk } from '../../../src/store/level-disk.js';
 import { seal, START } from '../../../src/store/log-entry.js';
 import { FrameLog } from '../../../src/store/replication/frame-log.js';
@@ -54,9 +54,9 @@ describe('a message', () => {
     assert.equal(decodeMessage(encodeMessage(message, 99)), undefined);
   });
 
-  it('is written in the first format for a peer whose build is not known, or newer than this one', () => {
+  it('is written in the first format for a peer whose build is not known, and in the newest of this build for a newer one', () => {
     assert.equal(formatFor(undefined), 1);
-    assert.equal(formatFor({ oldest: 1, newest: 99 }), 1);
+    assert.equal(formatFor({ oldest: 1, newest: 99 }), FORMATS.newest);
   });
 });
 
@@ -75,7 +75,7 @@ describe('a store on disk', () => {
 
   it('of another build is refused whole, with a line that says what to do', async () => {
     for (const [format, text] of [
-      [99, /the store has format 99, .* knows 1: start the data directory with the newer build/],
+      [99, /the store has format 99, .* knows 1–\d+: start the data directory with the newer build/],
       [0, /a build in between first/],
     ] as const) {
       const note = { format, promised: START.epoch, base: START, applied: START, peers: [] };

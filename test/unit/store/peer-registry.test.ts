@@ -10,6 +10,7 @@ import {
   type PeerRegistry,
   type MajorityStanding,
 } from '../../../src/store/replication/peer-registry.js';
+import { raiseRefusal } from '../../../src/cluster/level-raise.js';
 import { holdsMajority } from '../../../src/store/replication/quorum.js';
 
 const epoch = { n: 1, leader: 'a' };
@@ -101,27 +102,38 @@ describe('the register of peers', () => {
       return next ? settled({ ...next, metadata: { ...next.metadata, resourceVersion: '10' } }, view, known) : from;
     };
 
-    it('rises when the last registered peer knows it, those that are away as they were known last', () => {
+    const mayRise = (one: PeerRegistry, voters: string[], level = 2) =>
+      raiseRefusal(one, standing(voters), level) === undefined;
+
+    it('begins with the newest that the founder knows', () => {
+      assert.equal(levelOf(nextRegistry(undefined, standing(['a']), knowing({ a: 3 }))), 3);
+    });
+
+    it('may rise when the last registered peer knows it, those that are away as they were known last', () => {
       const two = settled(registry('abc'), standing(['a', 'b', 'c']), knowing({ a: 2, b: 2, c: 1 }));
-      assert.equal(levelOf(two), 1);
+      assert.equal(raiseRefusal(two, standing(['a', 'b', 'c']), 2), 'the peer node-c does not know it');
       const away = settled(two, standing(['a', 'b']), knowing({ a: 2, b: 2 }));
-      assert.equal(levelOf(away), 1);
+      assert.equal(mayRise(away, ['a', 'b']), false);
       const all = settled(two, standing(['a', 'b', 'c']), knowing({ a: 3, b: 2, c: 2 }));
-      assert.equal(levelOf(all), 2);
-      assert.equal(levelOf(settled(all, standing(['a', 'b']), knowing({ a: 3, b: 3 }))), 2, 'c was known to know 2');
+      assert.equal(mayRise(all, ['a', 'b']), true);
+      assert.equal(levelOf(all), 1, 'it rises only on request');
+      const later = settled(all, standing(['a', 'b']), knowing({ a: 3, b: 3 }));
+      assert.equal(mayRise(later, ['a', 'b'], 3), false, 'c was known to know 2');
     });
 
     it('notes a peer that went back before it rises, and never falls', () => {
       const upgraded = settled(registry('ab'), standing(['a', 'b']), knowing({ a: 1, b: 2 }));
       const back = settled(upgraded, standing(['a', 'b']), knowing({ a: 2, b: 1 }));
-      assert.equal(levelOf(back), 1);
-      const risen = settled(back, standing(['a', 'b']), knowing({ a: 2, b: 2 }));
-      assert.equal(levelOf(risen), 2);
+      assert.equal(mayRise(back, ['a', 'b']), false);
+      const risen = { ...settled(back, standing(['a', 'b']), knowing({ a: 2, b: 2 })), level: 2 };
       assert.equal(levelOf(settled(risen, standing(['a', 'b']), knowing({ a: 1, b: 1 }))), 2);
     });
 
-    it('stays without a majority', () => {
-      assert.equal(levelOf(settled(registry('abc'), standing(['a']), knowing({ a: 2, b: 2, c: 2 }))), 1);
+    it('stays without a majority, and while a peer is being added', () => {
+      const all = settled(registry('abc'), standing(['a', 'b', 'c']), knowing({ a: 2, b: 2, c: 2 }));
+      assert.equal(mayRise(all, ['a']), false);
+      assert.equal(mayRise(all, ['a', 'b', 'd']), false);
+      assert.ok(raiseRefusal(all, standing(['a', 'b'], { majorityRevision: 9 }), 2));
     });
   });
 

@@ -31,6 +31,7 @@ import type { Pod } from '../../../api/types/core-v1.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import type { Controller, ReconcileResult } from '../../../client/controller.js';
+import { repeatMigrations } from '../../../client/cluster-level.js';
 import type { Informer } from '../../../client/informer.js';
 import { chooseBackup, problemsOf } from './backup-choice.js';
 import { holdsVolumes, planRestoredClaim } from './claim-plan.js';
@@ -222,6 +223,7 @@ async function restoreObjects(
     await update(deps, restore, { objectsSince: restore.status?.objectsSince ?? rfc3339(clock.nowMs()) });
     for (const backup of candidates(backups, restore.status?.backup).slice(0, 1)) await work.run(target, backup);
   }
+  await repeatMigrations(client);
   const { claims, created } = work;
   const warnings = [...new Set(work.warnings)];
   // Their pods wait until the new claims have their data.

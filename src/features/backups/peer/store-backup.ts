@@ -11,6 +11,8 @@ import { bodyOf } from '../../../control/apiserver/http/exchange.js';
 import type { Route } from '../../../control/apiserver/http/routes.js';
 import { writeBackup, type BackupHeader, type ClusterKeys } from '../../../store/backup/backup-file.js';
 import { belongsInBackup } from '../../../store/backup/restored-store.js';
+import { recordOf } from '../../../store/packed-record.js';
+import { levelOf, REGISTRY_KEY, registryOf } from '../../../store/replication/peer-registry.js';
 import type { StoreSnapshot } from '../../../store/replication/replica.js';
 import type { ApiResponse } from '../../../control/apiserver/http/messages.js';
 
@@ -30,12 +32,14 @@ export async function takeBackup(deps: BackupDeps, withKeys: boolean) {
   const { revision, epoch, records } = deps.snapshot();
   // Records are immutable: what is written meanwhile makes new ones.
   const chosen = records.filter(belongsInBackup);
+  const registry = records.find(({ key }) => key === REGISTRY_KEY);
   const header: BackupHeader = {
     ...deps.facts,
     revision,
     epoch,
     createdMs: deps.nowMs(),
     records: chosen.length,
+    level: levelOf(registryOf(registry && recordOf(registry))),
     ...(withKeys ? { keys: deps.keys() } : {}),
   };
   return { header, records: chosen };

@@ -13,6 +13,7 @@ import { nodeOptionsOf, type NodeObjectSettings } from '../../../node/kubelet/no
 import { ask } from '../../../security/ca/join-client.js';
 import { parseObject, refusalIn } from '../../../security/ca/join-protocol.js';
 import { JoinError } from '../../../security/ca/token.js';
+import { FORMATS } from '../../../api/formats.js';
 import { readIfPresent, writePrivate } from './files.js';
 import {
   isFor,
@@ -44,6 +45,7 @@ export async function joinAsWorker(clock: Clock, tokenText: string, { node, keyP
   const publicKey = publicKeyOf(keyPem);
   const request: Omit<WorkerJoinRequest, 'tokenId' | 'tokenSecret'> = {
     node,
+    formats: [FORMATS.oldest, FORMATS.newest],
     publicKey: publicKey.toString('base64'),
     ...(previous && {
       clusterId: previous.clusterId,

@@ -14,6 +14,7 @@ import { safeSuffix, type Random } from '../../../base/random.js';
 import { sameJson } from '../../../base/same-json.js';
 import type { ControllerDeps } from '../../../client/controller.js';
 import type { MachineInstance } from '../../../platform/host/machine-instance.js';
+import { FORMATS } from '../../../api/formats.js';
 import { WorkerCredentials } from './credentials.js';
 import { Heartbeat } from './heartbeat.js';
 import { issuerHashOf, type WorkerIdentity } from './identity.js';
@@ -63,7 +64,7 @@ export class WorkerSession {
       ...deps,
       tls: () => credentials.clientTls,
       servers: () => [...credentials.identity.servers, ...identity.joinedAt],
-      hello: () => ({ digests: mirror.digests }),
+      hello: () => ({ digests: mirror.digests, formats: [FORMATS.oldest, FORMATS.newest] }),
       spreadMs: () => reconnectSpreadMs(mirror, this.info?.peers.length ?? 1),
       onMessage: (message) => this.receive(message),
       onSwitch: () => deps.onPeers?.(),

@@ -1,5 +1,6 @@
 /** Serves the routes of `routes.ts`. A worker is known by its client certificate only. */
 import { ApiError, badRequest, serviceUnavailable } from '../../../api/errors.js';
+import type { Node } from '../../../api/types/core-v1.js';
 import { workerIdOf, workerOf, type WorkerName } from '../../../api/workers/nodes.js';
 import { parseEnvelope, type Envelope } from '../../../api/workers/protocol.js';
 import { isRecord } from '../../../base/is-record.js';
@@ -10,7 +11,7 @@ import type { RouteCall } from '../../../control/apiserver/http/routes.js';
 import { parseObject } from '../../../security/ca/join-protocol.js';
 import type { ObjectReader } from '../../../store/object-store.js';
 import type { FeedHub } from './feed-hub.js';
-import { joinWorker, type WorkerJoinDeps } from './join.js';
+import { joinWorker, workerRefusal, type WorkerJoinDeps } from './join.js';
 import type { WorkerHandlers } from './routes.js';
 
 export interface WorkerHandlersDeps extends WorkerJoinDeps {
@@ -36,10 +37,18 @@ function callerOf({ request }: RouteCall): WorkerName {
 }
 
 export function workerHandlers(deps: WorkerHandlersDeps): WorkerHandlers {
+  const nodeOf = (name: string) =>
+    deps.store.get({ group: '', resource: 'nodes', namespace: '', name }) as Node | undefined;
+
+  function checkRelease({ name }: WorkerName, formats: unknown): void {
+    const refusal = workerRefusal(formats, deps.level(), nodeOf(name));
+    if (refusal !== undefined) throw badRequest(refusal);
+  }
+
   /** A peer that is behind must neither serve a removed worker nor take a worker's state back in time. */
   async function checkRegistration({ name, id }: WorkerName): Promise<void> {
     await deps.fresh();
-    const node = deps.store.get({ group: '', resource: 'nodes', namespace: '', name });
+    const node = nodeOf(name);
     if (workerIdOf(node) === id && !node?.metadata.deletionTimestamp) return;
     // The worker may have joined on the other side of a partition.
     if (!deps.hasMajority())
@@ -76,10 +85,13 @@ export function workerHandlers(deps: WorkerHandlersDeps): WorkerHandlers {
       });
       response.once('close', () => upload.destroy());
       let detach: (() => void) | undefined;
+      let formats: unknown;
       try {
         for await (const line of jsonLines(upload, MAX_LINE_BYTES)) {
           heardMs = deps.clock.monotonicMs();
           if (detach) {
+            // A new worker announces its release only after its first feed has begun.
+            checkRelease(worker, formats);
             const envelope = parseEnvelope(line);
             if (envelope) deps.forward({ ...envelope, from: worker.id });
             else if (isRecord(line) && line['type'] === 'renew') deps.renew?.(worker);
@@ -90,6 +102,7 @@ export function workerHandlers(deps: WorkerHandlersDeps): WorkerHandlers {
           if (!isRecord(line) || !Array.isArray(line['digests'])) throw badRequest('a feed begins with digests');
           const hub = await deps.hub();
           await checkRegistration(worker);
+          checkRelease(worker, (formats = line['formats']));
           if (isGone(response)) return;
           response.writeHead(200, { 'Content-Type': 'application/json' });
           response.flushHeaders();
@@ -103,6 +116,7 @@ export function workerHandlers(deps: WorkerHandlersDeps): WorkerHandlers {
       } catch (error) {
         // Once the feed runs, any end of the connection is a normal one.
         if (!detach && !isGone(response)) throw error;
+        if (error instanceof ApiError) close();
       } finally {
         cancel();
         detach?.();

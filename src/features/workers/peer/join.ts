@@ -5,6 +5,7 @@
 import { createPublicKey, verify } from 'node:crypto';
 import { ApiError, isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { KUBELET_LABEL } from '../../../api/skein/node-kinds.js';
+import { releaseRefusal } from '../../../api/previous-release.js';
 import { ENDPOINTSLICES, NODES } from '../../../api/resource.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import {
@@ -19,11 +20,13 @@ import { workerIdOfKey, type WorkerCertificates, type WorkerJoinReply } from '..
 import type { Clock } from '../../../base/clock.js';
 import { isRecord } from '../../../base/is-record.js';
 import type { Logger } from '../../../base/log.js';
+import { parseRange } from '../../../base/version-range.js';
 import type { Client } from '../../../client/client.js';
 import type { UserInfo } from '../../../security/authn/user.js';
 import { parseObject, type ClusterFacts } from '../../../security/ca/join-protocol.js';
 import { refuseJoin, type JoinAnswer } from '../../../security/ca/join-server.js';
 import { checkToken, JoinError, type TokenStore } from '../../../security/ca/token.js';
+import { FIRST_FORMAT, formatRefusal, FORMATS } from '../../../api/formats.js';
 
 export interface WorkerJoinDeps {
   readonly clock: Clock;
@@ -39,6 +42,17 @@ export interface WorkerJoinDeps {
   readonly isPeer: (name: string) => boolean;
   /** Why the cluster takes no workers now. */
   readonly refusal: () => string | undefined;
+  /** The format in which the store writes. */
+  readonly level: () => number;
+}
+
+/** Why a worker that reports these formats may not take part. `node` has the release that it announced last. */
+export function workerRefusal(reported: unknown, level: number, node?: Node): string | undefined {
+  const formats = parseRange(reported);
+  const outdated = formats ? undefined : releaseRefusal(node?.status?.nodeInfo?.kubeletVersion);
+  const theirs = { formats: formats ?? { oldest: FIRST_FORMAT, newest: FIRST_FORMAT }, level: FIRST_FORMAT };
+  const why = outdated ?? formatRefusal({ formats: FORMATS, level }, theirs);
+  return why && `the worker is refused: ${why}`;
 }
 
 const bad = (message: string, cause?: unknown) => new JoinError('bad-request', message, { cause });
@@ -64,7 +78,7 @@ function predecessorOf(previous: unknown, publicKey: Buffer): string | undefined
 /** Never rejects. */
 export async function joinWorker(deps: WorkerJoinDeps, body: Uint8Array): Promise<JoinAnswer> {
   try {
-    const { tokenId, tokenSecret, publicKey: keyText, node, previous, clusterId } = parseObject(body) ?? {};
+    const { tokenId, tokenSecret, publicKey: keyText, node, previous, clusterId, formats } = parseObject(body) ?? {};
     const metadata = isRecord(node) && isRecord(node['metadata']) ? node['metadata'] : {};
     const { name, labels, annotations } = metadata;
     if (typeof tokenId !== 'string' || typeof tokenSecret !== 'string' || typeof name !== 'string' || name === '')
@@ -75,7 +89,7 @@ export async function joinWorker(deps: WorkerJoinDeps, body: Uint8Array): Promis
       throw new JoinError('unknown-token', 'this token does not admit this machine as a worker');
     if ((clusterId ?? deps.facts.clusterId) !== deps.facts.clusterId)
       throw bad('this machine is a worker of another cluster: run `skein reset` first');
-    const refusal = deps.refusal();
+    const refusal = deps.refusal() ?? workerRefusal(formats, deps.level());
     if (refusal !== undefined) throw bad(refusal);
     if (deps.isPeer(name)) throw new JoinError('name-in-use', `the node name "${name}" belongs to a peer`);
     const publicKey = bytesOf(keyText);

@@ -14,6 +14,7 @@ import { InProcessClient } from '../../../../src/control/apiserver/client.js';
 import { createApiPipeline, createWritePipeline } from '../../../../src/control/apiserver/pipeline.js';
 import type { UserInfo } from '../../../../src/security/authn/user.js';
 import { createToken, parseToken } from '../../../../src/security/ca/token.js';
+import { FORMATS } from '../../../../src/api/formats.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
 import { MemoryStore } from '../../../simulator/memory-store.js';
 import { newWorkerKey, publicKeyOf } from '../../../../src/features/workers/machine/identity.js';
@@ -55,6 +56,7 @@ export async function clusterWithWorkers() {
     info: () => ({ ca: '', servers: [] }),
     isPeer: (name: string) => name === 'peer',
     refusal: () => undefined,
+    level: () => FORMATS.newest,
   };
   const token = await newToken();
 
@@ -65,6 +67,7 @@ export async function clusterWithWorkers() {
       tokenSecret: used.secret,
       publicKey: publicKey.toString('base64'),
       node: { metadata: { name } },
+      formats: [FORMATS.oldest, FORMATS.newest],
       ...fields,
     };
     const { status, body } = await joinWorker(deps, Buffer.from(JSON.stringify(request)));

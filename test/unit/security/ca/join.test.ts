@@ -287,14 +287,10 @@ describe('joining a cluster', () => {
     }
   });
 
-  it('refuses a worker token, and a build that does not know workers while there are any', async () => {
+  it('refuses a worker token', async () => {
     const request = { addresses: [address], caHash: certificateHash(founder.caCertPem), ttlMs: 60_000, worker: true };
     const forWorkers = await createToken({ ...deps, store: tokens }, request);
     await assert.rejects(join(systemClock, forWorkers, joiner), rejectsWith('unknown-token', /only workers/));
-    const { id: tokenId, secret: tokenSecret } = parseToken(await token(), 0);
-    const earlier = Buffer.from(JSON.stringify({ ...joiner, formats: [1, 1], tokenId, tokenSecret, csrPem: 'any' }));
-    const { status, body } = await handleJoin({ ...serverDeps, hasWorkers: () => true }, earlier);
-    assert.deepEqual([status, /the cluster has workers/.test(body)], [400, true]);
   });
 
   it('names the peer in its certificate', async () => {

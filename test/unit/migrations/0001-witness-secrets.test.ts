@@ -3,8 +3,9 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, mkdtemp, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { removeDamagedStores, scrubStore } from '../../../src/cluster/witness/scrub.js';
-import { systemClock } from '../../../src/base/clock.js';
+import { removeDamagedStores } from '../../../src/cluster/witness/damaged-stores.js';
+import { machine } from '../../../src/migrations/0001-witness-secrets.js';
+import { systemCommand } from '../../../src/platform/host/command.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { LevelDisk } from '../../../src/store/level-disk.js';
 import { seal, unseal } from '../../../src/store/log-entry.js';
@@ -14,7 +15,7 @@ describe("scrubbing a witness's store", () => {
   const password = randomBytes(24).toString('hex');
   let folder: string;
   let path: string;
-  const scrub = () => scrubStore({ clock: systemClock, log: silentLogger }, path);
+  const scrub = () => machine({ role: 'witness', dataDir: folder, command: systemCommand, log: silentLogger });
   const record = (key: string, content: object, more: object = {}) => {
     const value = JSON.stringify({ metadata: { name: 'x' }, ...content });
     return { type: 'put', key: `o/${key}`, value: seal({ key, version: 'v1', value, pending: [], ...more }) } as const;
@@ -61,7 +62,7 @@ describe("scrubbing a witness's store", () => {
     }
   });
 
-  it('drops what was overwritten, what a rollback brought back, and damaged stores', async () => {
+  it('drops what was overwritten, also when it is repeated, and damaged stores', async () => {
     await write(record('/secrets/a/x', { data: { password } }), record('/secrets/a/x', { sealed: 'text' }));
     assert.ok(await isOnDisk());
     await scrub();
@@ -71,7 +72,7 @@ describe("scrubbing a witness's store", () => {
     assert.ok(!(await isOnDisk()));
     await mkdir(`${path}.damaged-1`);
     await removeDamagedStores(path);
-    assert.deepEqual((await readdir(folder)).toSorted(), ['store', 'store.mark', 'store.scrubbed']);
+    assert.deepEqual((await readdir(folder)).toSorted(), ['store', 'store.mark']);
   });
 
   it('finishes after an interruption between the two renames', async () => {

@@ -8,14 +8,14 @@
  * | the log and records           | the cluster's *level*: no registered peer's build knows less    |
  * | the disk's own notes          | the first format for ever, so that every build can read the level |
  *
- * What may be added without a new format: a field that older builds ignore. What older builds must not miss needs one.
+ * A field that other builds may ignore can be added without a new format. What they must not miss needs one.
  */
 import { commonVersion, rangeText, type VersionRange } from '../base/version-range.js';
 
-/** What this build knows. A release drops the oldest format no earlier than it is two releases old. */
-export const FORMATS: VersionRange = Object.freeze({ oldest: 1, newest: 1 });
+/** What this build knows. No format is ever dropped. Format 2 encodes as 1 does, and its objects are migrated. */
+export const FORMATS: VersionRange = Object.freeze({ oldest: 1, newest: 2 });
 
-/** What builds know that do not say it, and what was written by them. */
+/** The format of whatever does not name one. */
 export const FIRST_FORMAT = 1;
 
 /** The formats that a peer reports when it connects. */
