@@ -1,7 +1,6 @@
 /** This peer's place in the mesh: transport, membership, and the exchange of addresses. */
 import { join } from 'node:path';
 import { diskProbe } from '../platform/host/disk-probe.js';
-import { CAPABILITIES } from '../api/capabilities.js';
 import { EventLoopLoad } from '../base/event-loop-load.js';
 import type { Service } from '../base/lifecycle.js';
 import { gossipedStateOf, unconnectedText, type Mesh } from '../cluster/mesh.js';
@@ -59,7 +58,7 @@ export function createMesh(
   }
   const load = new EventLoopLoad();
   const membership = new Membership(base, transport, { pauseMs: () => heapPauseMs(), load });
-  membership.setAttributes({ ...own, address: address.current, [CAPABILITIES.exactIntegers]: true });
+  membership.setAttributes({ ...own, address: address.current });
   const describe = (change: Partial<PeerAttributes>) => {
     const present = membership.members().find(({ id }) => id === transport.self.id)?.attributes;
     membership.setAttributes({ ...present, ...change });

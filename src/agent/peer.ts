@@ -4,7 +4,7 @@ import { ownQuotaBytes } from '../cluster/store-quota.js';
 import { shareOf } from '../base/memory-budget.js';
 import { withRelease } from '../api/features/version.js';
 import { packageVersion } from '../platform/host/package-version.js';
-import { CAPABILITIES } from '../api/capabilities.js';
+import { PEER_CAPABILITIES } from '../api/previous-release.js';
 import { VERSION } from '../api/features/build-version.js';
 import { KindRegistry } from '../api/schema/registry.js';
 import { kubernetesIp } from '../api/service-addresses.js';
@@ -60,10 +60,10 @@ export async function createPeer(
     kubeletPort: config.kubeletPort,
     storeQuotaBytes: ownQuotaBytes(config.storeQuotaMegabytes),
     version: withRelease(VERSION.gitVersion, packageVersion()),
+    ...PEER_CAPABILITIES,
     ...(config.safeMode ? { safeMode: true } : {}),
   });
-  // This is set before connecting, because an agent without this attribute is treated as a release that cannot encrypt.
-  mesh.peerMesh.setAttribute(CAPABILITIES.encryptedPaths, config.podNetwork);
+  mesh.peerMesh.setAttribute('podNetwork', config.podNetwork);
   const disk = new SealedDisk(
     new LevelDisk(join(config.dataDir, 'store'), base.clock, shareOf('disk_buffer'), base.log),
     await storeKeyFor(config.dataDir),

@@ -2,7 +2,6 @@
 import { quotaExecutor } from '../cluster/quota-guard.js';
 import { StoreQuota } from '../cluster/store-quota.js';
 import type { MeshView } from '../cluster/mesh.js';
-import { olderPeersExecutor } from '../cluster/older-peers.js';
 import type { KindRegistry } from '../api/schema/registry.js';
 import { createWritePipeline, type WritePipeline } from '../control/apiserver/pipeline.js';
 import { DEFAULT_ADMISSION } from '../security/admission/default-plugins.js';
@@ -53,7 +52,7 @@ export function createStore(
     },
   );
   const quota: StoreQuota = new StoreQuota(base, membership, () => replica);
-  const executor = quotaExecutor(olderPeersExecutor(writes.executor, membership, registry), quota, () => replica);
+  const executor = quotaExecutor(writes.executor, quota, () => replica);
   const outOfReach = deadNodes(membership);
   const kinds = createKindPolicies(registry);
   const handicap = () => readOnlyWarning(majorityState(replica.registry, replica.view?.voters ?? []));

@@ -27,7 +27,6 @@ import { createPeerNetwork } from '../cluster/peer-network.js';
 import { PeerSearch } from '../cluster/peer-search.js';
 import { aborted, logOf } from './process.js';
 import { replicaSettings } from './replica-settings.js';
-import { witnessNetwork } from '../cluster/witness/witness-network.js';
 import { removeDamagedStores } from '../cluster/witness/damaged-stores.js';
 import { witnessUpgrades } from '../admin/witness-upgrades.js';
 import { JoinForwarder } from '../cluster/joining/join-forwarder.js';
@@ -61,7 +60,7 @@ export async function runWitness(config: AgentConfig, { signal, onProgress, onRe
     {
       ...base,
       disk: new LevelDisk(store, base.clock, DISK_BUFFER_BYTES, log),
-      network: witnessNetwork(createPeerNetwork(transport, membership)),
+      network: createPeerNetwork(transport, membership),
       policies: witnessPolicies(),
       executor: () => {
         throw new Error('a witness cannot be the sequencer');

@@ -37,6 +37,26 @@ export const releaseRefusal = (version: unknown): string | undefined =>
 
 // The store, the mesh and joins.
 
+/** Beside a peer without these attributes, a peer of 0.5.0 rounds long integers and lets no worker join. */
+export const PEER_CAPABILITIES = { exactIntegers: true, servesWorkers: true } as const;
+
+/** A sequencer of 0.5.0 counts a peer whose state lacks this as confirming its reads, without asking it. */
+export const CONFIRMS_READS = { confirms: true } as const;
+
+/** A sequencer of 0.5.0 sends all differences in one message to a peer whose digest lacks this. */
+export const NARROWS_DIFFERENCES = { narrows: true } as const;
+
+/** After a rollback, an agent of 0.5.0 leaves the conditions of these faults behind, while it renews the others. */
+export const FAULTS_UNKNOWN_TO_PREVIOUS = [
+  'FirewallClosesPorts',
+  'PublishedPortInUse',
+  'EncryptionUnavailable',
+  'ImagesNotHeld',
+] as const;
+
+/** The manual of 0.5.0 names this context for scripts, so kubeconfigs have it once more. */
+export const SHARED_CONTEXT = 'kubernetes-admin@skein';
+
 /** A peer of 0.5.0 takes a joiner that does not say this for one that serves Kubernetes 1.32 and knows no workers. */
 export const JOINER_CLAIMS = { kubernetes: SERVED_MINOR, knowsWorkers: true } as const;
 

@@ -1,4 +1,5 @@
 /** Adds the administrator's entries of one cluster to a kubeconfig. It never changes which cluster a name means. */
+import { SHARED_CONTEXT } from '../api/previous-release.js';
 import { SHARED_NAMES } from '../api/skein/cluster-name.js';
 import { isRecord } from '../base/is-record.js';
 import { CliError } from './failure.js';
@@ -36,7 +37,7 @@ function withEntry(content: Content, list: List, name: unknown, fields: Content)
 
 /**
  * Pure. `admin` is an agent's kubeconfig; its current context is added as `name`, and becomes the current one. Contexts
- * that hold this cluster's credentials under the names of 0.4.0 get the new ones. Throws if a name is taken.
+ * that hold this cluster's credentials under the shared user's name get the new ones. Throws if a name is taken.
  */
 export function withAdministrator(content: Content, admin: Content, name = String(admin['current-context'])): Content {
   const { cluster, user } = fieldsOf(admin, 'contexts', admin['current-context']) ?? {};
@@ -64,7 +65,7 @@ export function withAdministrator(content: Content, admin: Content, name = Strin
       const fields = fieldsOf(content, 'contexts', one);
       return fields?.['user'] === SHARED_NAMES.user && isOurs(fields['cluster']);
     });
-  const alias = fieldsOf(content, 'contexts', SHARED_NAMES.context) ? [] : [SHARED_NAMES.context];
+  const alias = fieldsOf(content, 'contexts', SHARED_CONTEXT) ? [] : [SHARED_CONTEXT];
   for (const one of [name, ...outdated, ...alias])
     merged = withEntry(merged, 'contexts', one, { ...fieldsOf(content, 'contexts', one), cluster, user });
   return merged;

@@ -5,6 +5,7 @@
  */
 import { dirname, resolve } from 'node:path';
 import { PEERS_EXTENSION, peersFrom, type Peers } from '../api/skein/client-failover.js';
+import { SHARED_CONTEXT } from '../api/previous-release.js';
 import { SHARED_NAMES } from '../api/skein/cluster-name.js';
 import { readTextFile } from '../base/text.js';
 import type { ExecPlugin } from './exec-plugin.js';
@@ -108,8 +109,8 @@ function collect(list: unknown, key: string, dir: string): Map<string, Entry> {
 
 /** The context that `--context` means. `skein` is short for the one that every agent's kubeconfig has. */
 export function chosenContext({ contexts, currentContext }: Kubeconfig, asked: string | undefined): string {
-  const isShort = asked === SHARED_NAMES.cluster && !contexts.has(asked) && contexts.has(SHARED_NAMES.context);
-  return isShort ? SHARED_NAMES.context : (asked ?? currentContext);
+  const isShort = asked === SHARED_NAMES.cluster && !contexts.has(asked) && contexts.has(SHARED_CONTEXT);
+  return isShort ? SHARED_CONTEXT : (asked ?? currentContext);
 }
 
 /** Where a context leads, for display. What is missing is empty. */

@@ -67,12 +67,8 @@ type Cluster = Pick<Client, 'get' | 'patch' | 'list'> & { readonly connection: P
 
 /** Returns a sentence about a reboot or a shutdown that is under way, other than by a worker's own word. */
 async function otherMaintenance(client: Cluster, nowMs: number): Promise<string | undefined> {
-  const status = await client.connection.json<RebootStatus>({ path: REBOOTS_PATH }).catch((error: unknown) => {
-    // An earlier release has no rounds.
-    if (isNotFound(error)) return undefined;
-    throw error;
-  });
-  if (status?.round?.current) return 'a round of reboots is in progress (see `skein reboot --status`)';
+  const status = await client.connection.json<RebootStatus>({ path: REBOOTS_PATH });
+  if (status.round?.current) return 'a round of reboots is in progress (see `skein reboot --status`)';
   const { items } = await client.list(NODES);
   const away = items.find(
     (node) => inMaintenance(node, nowMs) && maintenanceOf(node)?.reason !== 'upgrade' && !isMarkedByWorker(node),

@@ -1,10 +1,8 @@
 /** `skein check --network`: has every node test its paths to all others. */
-import { isNotFound } from '../api/errors.js';
 import { NETWORK_PATH, pairsOf, type NetworkReport } from '../api/skein/network-report.js';
 import type { Finding } from '../installation/checks.js';
 import { connect, type ConnectionFlags } from './connection.js';
 import type { CliContext } from './context.js';
-import { CliError } from './failure.js';
 import { networkFindings } from './printers/network.js';
 
 /** How long the first probes of a node that has just started may take, in milliseconds. */
@@ -13,11 +11,7 @@ const POLL_MS = 500;
 
 export async function examineNetwork(flags: ConnectionFlags, context: CliContext): Promise<Finding[]> {
   const { client } = await connect(flags, context);
-  const ask = (query = {}) =>
-    client.connection.json<NetworkReport>({ path: NETWORK_PATH, query }).catch((cause: unknown) => {
-      if (!isNotFound(cause)) throw cause;
-      throw new CliError('the asked peer runs an older release, which cannot test the network', 1, { cause });
-    });
+  const ask = (query = {}) => client.connection.json<NetworkReport>({ path: NETWORK_PATH, query });
   const { clock } = context;
   const deadlineMs = clock.monotonicMs() + PROBING_MS;
   while (clock.monotonicMs() < deadlineMs && pairsOf(await ask()).some(({ reachable }) => reachable === undefined)) {

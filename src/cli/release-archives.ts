@@ -23,7 +23,7 @@ export async function openRelease(
 ): Promise<Archive> {
   if (existsSync(release)) return { file: release, hash: await sumOf(release) };
   if (!/^v?\d+\.\d+\.\d[-.\w]*$/.test(release))
-    throw new UsageError(`there is no file ${release}, and it is no version such as 0.2.0`);
+    throw new UsageError(`there is no file ${release}, and it is no version such as 1.2.3`);
   const base = context.env['SKEIN_URL'];
   if (!base)
     throw new UsageError(`set SKEIN_URL to the folder that has the releases, or name the archive of ${release}`);

@@ -67,7 +67,6 @@ export async function demote(name: string, flags: ConnectionFlags, context: CliC
   const status = await statusOf((await connect(flags, context)).client);
   const peer = status.peers.find((one) => one.name === name && !one.witness && one.liveness === 'alive');
   if (!peer) throw new CliError(`no full peer "${name}" is running`);
-  if (status.workers === undefined) throw new CliError('this release does not know workers: upgrade all peers first');
   if (status.majority?.held === false) throw new CliError('the cluster has no majority: nothing was changed');
   const client = await connectToStaying(name, status, flags, context);
   if ((await statusOf(client)).self.id === peer.id)

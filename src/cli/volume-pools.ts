@@ -21,7 +21,7 @@ const NODES_AT_ONCE = 32;
 const TIMEOUT_MS = 15_000;
 const FIGURES = [...POOL_PARTS, 'used', 'free'] as const;
 
-/** Leaves out the nodes that have no pool or an earlier release, and all if the user may not ask them. */
+/** Leaves out the nodes that have no pool, and all if the user may not ask them. */
 export async function poolsOf(
   nodes: readonly Stored<Node>[],
   { connection }: HttpClient,

@@ -80,8 +80,7 @@ export class MajorityWatch implements Majority, Service {
     const before = this.minorityMs;
     try {
       const { code } = await replica.write(uuid(random), CONFIRM_MAJORITY);
-      // A sequencer of an earlier release answers 404, once a quorum of its view has its log.
-      return (code === 200 || code === 404) && this.isHeld && this.minorityMs === before;
+      return code === 200 && this.isHeld && this.minorityMs === before;
     } catch (error) {
       log.debug('could not confirm the majority', { error: errorText(error) });
       return false;

@@ -19,16 +19,8 @@ import { removePeer, type PeerRemoval } from './peer-removal.js';
 /** How soon a refused client may try again, in seconds. */
 export const RETRY_AFTER_SECONDS = 5;
 
-/**
- * A request that writes nothing, and is answered with 200 once a majority has the sequencer's whole log. It names a
- * resource that does not exist, so that a sequencer of an earlier release answers 404.
- */
-export const CONFIRM_MAJORITY = {
-  confirmMajority: true,
-  group: 'internal.skein.dev',
-  version: 'v1',
-  resource: 'majorities',
-} as const;
+/** A request that writes nothing, and is answered with 200 once a majority has the sequencer's whole log. */
+export const CONFIRM_MAJORITY = { confirmMajority: true } as const;
 
 export interface MajorityDeps {
   readonly policies: KindPolicies;

@@ -3,12 +3,13 @@
  * disk a write for each worker every 10 s. A renewal reaches the peers that a write would reach, or is not relayed at
  * all: see {@link NodeRenewals.canRelay}. Renewals are kept in memory only, and a peer that connects is told all.
  */
-import { CAPABILITIES, hasCapability } from '../api/capabilities.js';
 import type { Cancel, Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
 import type { PeerMesh } from '../p2p/peer-mesh.js';
 
 const CHANNEL = 'node-renewals';
+/** A peer withdraws this attribute while a client watches the Leases. Workers' renewals are then written. */
+const TAKES_RENEWALS = 'takesRenewals';
 /** Workers renew at whole seconds, so this wait puts the renewals of many into one message. */
 const GATHER_MS = 50;
 /** Beyond this, the node that has been silent the longest is forgotten. */
@@ -75,7 +76,7 @@ export class NodeRenewals implements Service {
       .peers()
       .filter(({ id, witness, connection, attributes }) => {
         const isReached = id === this.mesh.selfId || connection !== undefined;
-        return witness || (isReached && hasCapability(attributes, 'relayedRenewals'));
+        return witness || (isReached && attributes[TAKES_RENEWALS] === true);
       })
       .map(({ id }) => id);
     return members.length > 0 && members.every((id) => able.includes(id));
@@ -118,7 +119,7 @@ export class NodeRenewals implements Service {
   }
 
   private announce(): void {
-    this.mesh.setAttribute(CAPABILITIES.relayedRenewals, this.watches === 0);
+    this.mesh.setAttribute(TAKES_RENEWALS, this.watches === 0);
   }
 
   private others(): string[] {

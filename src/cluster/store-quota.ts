@@ -106,7 +106,7 @@ export class StoreQuota implements Service {
     return share >= 1 ? 'StoreQuotaExceeded' : share >= WARNING_SHARE ? 'StoreQuotaLow' : undefined;
   }
 
-  /** Witnesses and earlier releases announce no quota. A dead peer counts until it is removed, as it may return. */
+  /** Witnesses announce no quota. A dead peer counts until it is removed, as it may return. */
   private get limit(): { readonly bytes: number; readonly peer: string } {
     if (this.smallest) return this.smallest;
     const registered = this.store().registry?.peers ?? [];

@@ -28,9 +28,7 @@ export interface MembershipView {
   alive(): readonly PeerId[];
   /** The peer over which to reach a suspect that it vouches for; undefined of others, and when there is none. */
   detour(id: PeerId): PeerId | undefined;
-  /**
-   * The shortest recent round trip to a connected peer, in milliseconds; undefined until measured, and of older builds.
-   */
+  /** The shortest recent round trip to a connected peer, in milliseconds; undefined until measured. */
   shortestRttMs?(id: PeerId): number | undefined;
   /** How much later than usual an answer may come because that peer or this one is short of CPU, in milliseconds. */
   busyMs?(id: PeerId): number;

@@ -84,7 +84,7 @@ function trusted({ witness }: PeerInfo, said: Attributes): Attributes {
   return { ...Object.fromEntries(believed), witness: true, displaced: true };
 }
 
-/** Older builds report nothing. */
+/** Another machine's figure is bounded, and anything but a positive number counts as zero. */
 const reportedMs = (value: unknown) => (typeof value === 'number' && value > 0 ? Math.min(value, MAX_SLACK_MS) : 0);
 
 export class Membership implements Service, MembershipView {
@@ -190,7 +190,7 @@ export class Membership implements Service, MembershipView {
     return third?.connected && third.liveness === 'alive' ? via : undefined;
   }
 
-  /** The smoothed round-trip time to a connected peer; undefined until measured, and of older builds. */
+  /** The smoothed round-trip time to a connected peer; undefined until measured. */
   rttMs(id: PeerId): number | undefined {
     return this.delays.get(id)?.rttMs;
   }

@@ -31,7 +31,7 @@ export interface Announcement extends GossipedState {
   readonly name: string;
 }
 
-/** Older builds ignore the third part, and pass it on. */
+/** The third part is an {@link Announcement}, not checked yet. */
 type Hint = readonly [id: string, addresses: readonly string[], announcement?: unknown];
 
 export interface PeerExchangeOptions {

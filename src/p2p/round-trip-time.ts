@@ -38,7 +38,7 @@ export class RoundTripTime {
   }
 
   /**
-   * Takes the timestamps of a heartbeat. Older builds send none. `isBusy`: one side is short of CPU, which must not
+   * Takes the timestamps of a heartbeat. `isBusy`: one side is short of CPU, which must not
    * make the link look long, because the sequencer would move.
    */
   received(sentMs: unknown, echoMs: unknown, nowMs: number, isBusy = false): void {

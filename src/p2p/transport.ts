@@ -19,7 +19,7 @@ export interface PeerInfo {
   readonly name: string;
   /** `host:port` pairs at which it accepts connections. */
   readonly addresses: readonly string[];
-  /** The IP addresses that the peer reported for its machine; absent from older builds. */
+  /** The IP addresses that the peer reported for its machine, if it reported any. */
   readonly hosts?: readonly string[];
   /**
    * Present when a NAT or a relay is in between, so that `addresses` may lead to another machine from here: the

@@ -4,7 +4,7 @@
  * That does not hold across the terms of a writer, because the end of a term's log can be discarded. Pure.
  *
  * The vector is a lower bound. A write that it lists was seen, but it lacks the oldest terms, and those that arrived
- * only in a resynchronization with a witness or an earlier build.
+ * only in a resynchronization with a witness.
  */
 import { earlierStamp, laterStamp, writerOf, type Stamp } from './stamp.js';
 

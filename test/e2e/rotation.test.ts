@@ -100,7 +100,7 @@ describe('a key rotation', function () {
   async function asNewPeer(clusterSecret: Uint8Array, { caKeyPem, clusterId }: NodeIdentity): Promise<string> {
     const privateKey = await newPeerKey();
     const peer = { nodeName: 'stranger', peerId: peerIdOf(privateKey) };
-    const membership = issueMembership({ keyPem: caKeyPem }, clusterId, peer, Date.now());
+    const membership = issueMembership({ keyPem: caKeyPem }, clusterId, peer);
     const transport = new Libp2pTransport(deps, {
       privateKey,
       name: peer.nodeName,

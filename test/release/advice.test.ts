@@ -1,8 +1,8 @@
 /**
  * Advice is true. Each case provokes a problem on real hosts, checks that the real cause is named, carries out the
  * printed fix, and waits until no problem is left. The suites mostly wait, so they run side by side, each on hosts of its
- * own. `SKEIN_ADVICE=machines,paths` selects some. `scripts/release-check advice` provides the ufw and the old release
- * that `publishing` and `membership` need.
+ * own. `SKEIN_ADVICE=machines,paths` selects some. `scripts/release-check advice` provides the ufw and the previous
+ * release that `publishing` and `membership` need.
  */
 import assert from 'node:assert/strict';
 import { chmod, mkdir, mkdtemp, readdir, rm, symlink } from 'node:fs/promises';

@@ -45,13 +45,8 @@ describe('a key rotation in a cluster from the previous release', function () {
     await rm(home, { recursive: true, force: true });
   });
 
-  it('is refused while a peer has that release', async () => {
-    await restart(one, MAIN);
-    await assert.rejects(one.skein(MAIN, ...ROTATE), /the release on peer-2 cannot rotate keys/);
-    await assert.rejects(two.skein(MAIN, ...ROTATE), /upgrade all peers first/);
-  });
-
   it('runs once all are upgraded, and kubectl can still verify them with the first CA', async () => {
+    await restart(one, MAIN);
     await restart(two, MAIN);
     const [oldConfig, oldCa] = [join(home, 'old.kubeconfig'), join(home, 'old.pem')];
     await must('cp', [one.kubeconfig, oldConfig]);

@@ -108,7 +108,6 @@ function createAgent(
     apiPort: 6443,
     kubeletPort: KUBELET_PORT,
     version: 'simulated',
-    exactIntegers: true,
   });
   const mesh = { transport, membership, ...surroundings };
   const enrolment = { identity: IDENTITY, founded: mayFound };

@@ -50,7 +50,7 @@ export interface Manifest extends BackupName {
   readonly volumes: readonly SavedVolume[];
   readonly paths?: readonly SavedPath[];
   readonly images?: Part;
-  /** Absent in the backups of earlier releases. */
+  /** Absent in an old backup, which does not say what it lacks. */
   readonly unsaved?: readonly UnsavedData[];
   /** Some of {@link unsaved} was not left out by choice. */
   readonly isLacking?: boolean;

@@ -55,7 +55,6 @@ export class BackupError extends Error {
       | 'ERR_NO_DATA'
       | 'ERR_NO_ROOM'
       | 'ERR_PATH_REFUSED'
-      | 'ERR_UNSUPPORTED'
       | 'ERR_UNUSABLE_ARCHIVE' = 'ERR_BACKUP',
   ) {
     super(message);
@@ -148,7 +147,7 @@ export interface BackupScheduleStatus {
   readonly lastTrial?: Run;
   readonly lastGoodBackup?: string;
   readonly lastGoodTime?: string;
-  /** It applies only if it names `lastGoodBackup`, which earlier releases change without it. */
+  /** It applies only if it names `lastGoodBackup`. Otherwise `unsaved` is the best that is known. */
   readonly lastGoodSkipped?: SkippedClaims | undefined;
   readonly lastGoodTrialTime?: string;
   /** Why old backups could not be removed. */
@@ -213,7 +212,7 @@ export interface Replaced {
   /** The paths that have been replaced, by their `claim`. */
   readonly loaded: readonly string[];
   readonly stopped: readonly StoppedWorkload[];
-  /** Absent in a restore that an earlier release began, which is past the point where it could be taken back. */
+  /** Absent: the restore is past the point where it could be taken back. */
   readonly successors?: readonly Successor[];
   /** Set before the first data is displaced. From then on the restore only goes forward. */
   readonly isSwapping?: boolean;

@@ -39,7 +39,7 @@ export function skippedClaims(backup: string, unsaved: readonly UnsavedData[]): 
   return { backup, claims: all.slice(0, MAX_SKIPPED), ...(all.length > MAX_SKIPPED && { isPartial: true }) };
 }
 
-/** For the backup of an earlier release, what the last run did not save is the best that is known. */
+/** Without a record for that backup, what the last run did not save is the best that is known. */
 function skippedByLastGood({ lastGoodBackup = '', lastGoodSkipped, unsaved = [] }: BackupScheduleStatus) {
   return lastGoodSkipped?.backup === lastGoodBackup ? lastGoodSkipped : skippedClaims(lastGoodBackup, unsaved);
 }

@@ -108,7 +108,7 @@ function sharingIn(claims: readonly HostClaim[]): string[] | undefined {
 
 /**
  * The record with what the `claims` add to it: owners for new names, and the owners' present `shared-with`. Without a
- * record, as after an upgrade from 0.5.0, the namespaces that serve a name together go on doing so.
+ * record, the namespaces that serve a name together go on doing so.
  */
 export function hostOwnersOf(recorded: HostOwners | undefined, claims: readonly HostClaim[]): HostOwners {
   const owners = new Map(recorded);

@@ -2,8 +2,8 @@
  * Every method that skein adds to a node's kubelet port. The authorizer, the server, the client and the simulation all
  * read this table.
  *
- * A row is a wire format that earlier releases speak: add rows and optional fields, and change nothing else. The part
- * of a name before the dot is the capability that the called node needs. A node without it answers 404, which the
+ * A row is a wire format that nodes of two releases share: add rows and optional fields, and change nothing else. The
+ * part of a name before the dot is the capability that the called node needs. A node without it answers 404, which the
  * client reports as `ERR_UNSUPPORTED`.
  */
 import { POOL_USE_PATH } from '../storage/pool-use.js';

@@ -1,5 +1,5 @@
 /** The problems of nodes and witnesses, and the loss of the majority. Pure. */
-import { releaseOf, UNNAMED_RELEASE } from '../features/version.js';
+import { FAULTS_UNKNOWN_TO_PREVIOUS } from '../previous-release.js';
 import { NODES } from '../resource.js';
 import { isUpstreamKubelet } from '../skein/node-kinds.js';
 import { isWorkerNode } from '../workers/nodes.js';
@@ -99,21 +99,8 @@ function readiness({ metadata, status }: Stored<Node>, world: World): Problem[] 
 function conditions(node: Stored<Node>): Problem[] {
   const about = subjectOf('Node', node);
   const byType = new Map(node.status?.conditions?.map((one) => [one.type, one]));
-  // After a rollback, an agent that knows only one of the faults leaves the others as they were.
-  if (releaseOf(node.status?.nodeInfo?.kubeletVersion) === UNNAMED_RELEASE)
-    for (const fault of Object.keys(NODE_FAULTS))
-      if (fault !== 'NetworkPolicyUnenforced') byType.delete(conditionTypeOf(fault));
-  // An agent that does not know a newer fault leaves its condition behind, while it renews the others.
   const renewed = byType.get('Ready')?.lastHeartbeatTime;
-  for (const type of [
-    ...Object.keys(SHORTAGES),
-    'FirewallClosesPorts',
-    'PublishedPortInUse',
-    'FirewallUnenforced',
-    'RoutesCollide',
-    'FlashWear',
-    'EncryptionUnavailable',
-  ].map(conditionTypeOf))
+  for (const type of FAULTS_UNKNOWN_TO_PREVIOUS.map(conditionTypeOf))
     if (byType.get(type)?.lastHeartbeatTime !== renewed) byType.delete(type);
   // A pressure and the shortages behind it are one problem.
   const explained = new Map<string, { cause: string; remedy: string }>();

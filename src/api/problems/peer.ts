@@ -2,7 +2,6 @@
 import { CLUSTER, problem, type Diagnosis, type Problem } from './problem.js';
 
 const QUOTA_REMEDY = 'Delete objects, or give that peer more memory or a higher `storeQuotaMegabytes`.';
-const UPGRADE = 'Run `skein upgrade RELEASE`, or install the new release on the peers that lack it.';
 
 export const RULES = {
   StoreFull: {
@@ -38,7 +37,6 @@ export const RULES = {
   },
   SafeMode: { summary: 'has a peer in safe mode', remedy: 'Restart it without `--safe-mode` after the repair.' },
   WorkQuarantined: { summary: 'skips quarantined work', remedy: 'Change or delete the object.', isSilent: true },
-  WorkersUnrestricted: { summary: 'does not restrict its workers', remedy: UPGRADE },
   RotationIncomplete: { summary: 'has not replaced its keys everywhere', remedy: 'See `skein rotate --status`.' },
   RebootPending: {
     summary: 'has machines to reboot',

@@ -1,7 +1,7 @@
 /**
  * Go cannot distinguish an unset non-pointer field from its zero value, and writes most such fields even when they were
- * never set. Clients rely on that. Stored objects have only what was sent, as in earlier releases, so the zero values
- * are added to responses and are ignored when they come back.
+ * never set. Clients rely on that. Stored objects have only what was sent, so the zero values are
+ * added to responses and are ignored when they come back.
  */
 import { isRecord } from '../../base/is-record.js';
 import { sameJson } from '../../base/same-json.js';

@@ -6,5 +6,5 @@ export const GIVEN_NAME = { namespace: 'kube-system', name: 'skein-cluster' } as
 
 export const isClusterName = (name: string): boolean => /^skein-[0-9a-f]{8}$/.test(name);
 
-/** Up to 0.4.0, the kubeconfig of every cluster had these names. Scripts still ask for the context. */
-export const SHARED_NAMES = { cluster: 'skein', user: 'kubernetes-admin', context: 'kubernetes-admin@skein' } as const;
+/** The entries of a stored kubeconfig may have these names, which do not tell one cluster from another. */
+export const SHARED_NAMES = { cluster: 'skein', user: 'kubernetes-admin' } as const;

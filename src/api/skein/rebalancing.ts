@@ -13,7 +13,7 @@ export const switchConfigMap = (enabled: boolean): ConfigMap => ({
   data: { enabled: String(enabled) },
 });
 
-/** Rebalancing is off in a cluster without the ConfigMap, such as one that an earlier release created. */
+/** Rebalancing is off in a cluster without the ConfigMap. */
 export const isSwitchedOn = (map: ConfigMap | undefined): boolean => map?.data?.['enabled'] === 'true';
 
 /** The value `false` on a Namespace, a Deployment or a pod exempts its pods. */

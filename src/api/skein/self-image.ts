@@ -1,6 +1,6 @@
 /**
- * The image that each node makes of its own skein. Pods name it with the pull policy `Never`, because a node of an
- * earlier release would ask Docker Hub for it.
+ * The image that each node makes of its own skein. Pods name it with the pull policy `Never`, because a node that
+ * does not make it, such as an upstream kubelet, would ask Docker Hub for it.
  */
 import type { Container } from '../types/core-v1.js';
 

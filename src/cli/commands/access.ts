@@ -145,7 +145,7 @@ async function confineAll(namespaces: readonly string[], flags: ConnectionFlags,
 async function clusterEntryOf({ connection }: HttpClient, flags: ConnectionFlags, context: CliContext) {
   const response = await connection.stream({ path: '/version', headers: { [PEERS_HEADER]: '?' } });
   const peers = parsePeers(response.resume().headers[PEERS_HEADER]);
-  if (!peers) throw new CliError('this peer needs a newer release of skein for that');
+  if (!peers) throw new CliError('the server does not name the peers of its cluster');
   const { server, ca, serverName } = credentialsFor(flags, context);
   const cluster = {
     server,

@@ -18,7 +18,6 @@ import {
   RECEIVER_TYPES,
   receiverSecret,
 } from '../../api/alerts/receiver.js';
-import { isNotFound } from '../../api/errors.js';
 import { SECRETS } from '../../api/resource.js';
 import { decodeText, readTextFile } from '../../base/text.js';
 import type { HttpClient } from '../../client/http-client.js';
@@ -79,10 +78,7 @@ function valid(check: () => unknown): void {
   }
 }
 
-const statusOf = ({ connection }: HttpClient) =>
-  connection.json<AlertsStatus>({ path: ALERTS_PATH }).catch((error: unknown) => {
-    throw isNotFound(error) ? new CliError('the release of this peer has no alerts: run `skein upgrade` first') : error;
-  });
+const statusOf = ({ connection }: HttpClient) => connection.json<AlertsStatus>({ path: ALERTS_PATH });
 
 /** On a terminal, the URL is not echoed. */
 async function readUrl({ stdin, stderr }: CliContext): Promise<string> {

@@ -14,7 +14,6 @@ import { compareText } from '../../base/text-order.js';
 import type { HttpClient } from '../../client/http-client.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { CliError } from '../failure.js';
 import { columns } from '../printers/columns.js';
 
 /** How many of a workload's nodes are named. */
@@ -38,14 +37,7 @@ export function configure(command: Command, context: CliContext): void {
     .action((flags: ConnectionFlags) => switchTo(false, flags, context));
 }
 
-async function statusOf(client: HttpClient): Promise<RebalancingStatus> {
-  try {
-    return await client.connection.json<RebalancingStatus>({ path: REBALANCING_PATH });
-  } catch (cause) {
-    if (!isNotFound(cause)) throw cause;
-    throw new CliError('the release of that peer cannot rebalance: upgrade all peers first', 1, { cause });
-  }
-}
+const statusOf = ({ connection }: HttpClient) => connection.json<RebalancingStatus>({ path: REBALANCING_PATH });
 
 async function switchTo(enabled: boolean, flags: ConnectionFlags, context: CliContext): Promise<void> {
   const { client } = await connect(flags, context);

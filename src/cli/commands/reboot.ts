@@ -1,6 +1,6 @@
 /** `skein reboot`: starts a round of reboots and follows it. The peers carry it out, so it goes on without this. */
 import type { Command } from 'commander';
-import { ApiError, isNotFound } from '../../api/errors.js';
+import { ApiError } from '../../api/errors.js';
 import { REBOOTS_PATH, type RebootPhase, type RebootRequest, type RebootStatus } from '../../api/skein/reboots.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -57,8 +57,7 @@ async function ask(flags: Flags, context: CliContext, method = 'GET', body?: Reb
     return await client.connection.json<RebootStatus>({ path: REBOOTS_PATH, method, ...rest });
   } catch (cause) {
     if (cause instanceof ApiError && cause.code === 409) throw new CliError(lines(cause.message.split('\n')).trimEnd());
-    if (!isNotFound(cause) || (cause as ApiError).toStatus().details?.name !== undefined) throw cause;
-    throw new CliError('the release of that peer cannot reboot machines: upgrade all peers first', 1, { cause });
+    throw cause;
   } finally {
     client.close();
   }

@@ -3,7 +3,7 @@
  */
 import type { Command } from 'commander';
 import { parseDuration } from '../../api/duration.js';
-import { ApiError, isNotFound } from '../../api/errors.js';
+import { ApiError } from '../../api/errors.js';
 import {
   DEFAULT_GRACE_SECONDS,
   MAX_GRACE_SECONDS,
@@ -73,9 +73,6 @@ async function ask(flags: Flags, context: CliContext, order?: RotationOrder): Pr
   try {
     const post = order && { method: 'POST', body: JSON.stringify(order) };
     return await client.connection.json<RotationStatus>({ path: ROTATION_PATH, ...post });
-  } catch (cause) {
-    if (!isNotFound(cause)) throw cause;
-    throw new CliError('the release of that peer cannot rotate keys: upgrade all peers first', 1, { cause });
   } finally {
     client.close();
   }

@@ -91,7 +91,7 @@ export function failureOf(name: MethodName, error: unknown): NodeCallError {
   return new NodeCallError(status || 500, errorText(error), code);
 }
 
-/** Returns the caller's error for a node's answer. Earlier releases send a code for only some methods. */
+/** Returns the caller's error for a node's answer. The method's own code for the status comes first. */
 export function refusalBy(node: string, name: MethodName, status: number, text: string, sent?: string): NodeCallError {
   if (status === 404 && text === NO_SUCH_METHOD)
     return new NodeCallError(status, `node ${node}: its agent needs a newer release`, 'ERR_UNSUPPORTED');

@@ -77,7 +77,7 @@ async function answer(
   await pipeline(fields['content'] as Readable, response);
 }
 
-/** Tells the caller that a handler is still at work. Status 102 also resets the timeout of earlier releases. */
+/** Tells the caller that a handler is still at work. Status 102 resets the timeout of its socket. */
 function breakSilence(
   { clock, writeProgress }: MethodServerDeps,
   { deadline: { heartbeatMs, silenceMs, waitsFor } }: NodeMethod,

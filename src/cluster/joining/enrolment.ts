@@ -161,7 +161,7 @@ async function named(deps: Deps, config: EnrolmentSettings, identity: NodeIdenti
   if (config.name === identity.nodeName || !existsSync(taken)) return identity;
   const ca = await ClusterCa.load(deps, identity.caCertPem, identity.caKeyPem);
   const { peerId } = identity;
-  const membership = issueMembership(ca, identity.clusterId, { nodeName: config.name, peerId }, deps.clock.nowMs());
+  const membership = issueMembership(ca, identity.clusterId, { nodeName: config.name, peerId });
   const { certPem, keyPem } = await ca.issueServing({ nodeName: config.name, peerId, addresses: [] });
   const renamed = { ...identity, nodeName: config.name, membership, certPem, keyPem };
   await saveIdentity(config.dataDir, renamed);

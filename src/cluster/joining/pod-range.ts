@@ -7,7 +7,7 @@ import { contains, overlaps, parseCidr, parseIp } from '../../base/ipv4.js';
 
 /** Room for 1,024 nodes. */
 export const DEFAULT_CLUSTER_CIDR = '10.244.0.0/14';
-/** The default of earlier releases, beside which the rest was free for Services and machines. */
+/** Leaves the rest of the default range to Services and machines. */
 const NARROW_CLUSTER_CIDR = '10.244.0.0/16';
 const MAX_NAMED_NODES = 3;
 

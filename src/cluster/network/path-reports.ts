@@ -90,7 +90,7 @@ export class PathReports implements Service {
   private async reportOf(member: Member, test: boolean): Promise<NodeReport> {
     const without = (problem: string) => ({ node: member.name, paths: [], problem });
     if (member.liveness === 'dead') return without('its agent is unreachable');
-    if (!summaryOf(member)) return without('it has no pod network yet, or runs an older release');
+    if (!summaryOf(member)) return without('it has no pod network yet');
     const isSelf = member.id === this.deps.membership.self.id;
     const paths = await (isSelf ? this.deps.ownPaths(test) : this.ask(member.id, test));
     return paths ? { node: member.name, paths } : without('its agent did not answer in time');

@@ -1,7 +1,7 @@
 /**
  * A quarantine record: one incident in which work on an item had to be stopped. It is stored as a ConfigMap in
- * `kube-system`, so that it is replicated like any object, also by peers of earlier releases, and only those who may
- * write there can create or remove one. The watchdog's thread imports this file, so it must stay small.
+ * `kube-system`, so that it is replicated like any object, and only those who may write there can create or remove
+ * one. The watchdog's thread imports this file, so it must stay small.
  */
 import { controllerOf } from '../../api/object.js';
 import type { ResourceRef } from '../../api/resource.js';

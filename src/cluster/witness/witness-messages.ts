@@ -141,7 +141,6 @@ export const FROM_WITNESS: Allowlist = {
     // A witness deletes objects only by their tombstones.
     collected: 'omit',
     lacks: 'omit',
-    buried: 'omit',
     next: 'plain',
     last: 'plain',
   },

@@ -34,7 +34,7 @@ export function narrowSelector(
   keys: readonly string[] | undefined,
   operator: 'In' | 'NotIn',
 ): LabelSelector | undefined {
-  // The API server merges them when it creates a pod; earlier releases did not.
+  // The API server merges them when it creates a pod. A stored pod without them cannot be changed to have them.
   const merged = new Set(keys && selector?.matchExpressions?.map(({ key }) => key));
   const present = (keys ?? []).filter((key) => ownValue(labels, key) !== undefined && !merged.has(key));
   if (!selector || present.length === 0) return selector;

@@ -38,7 +38,7 @@ export function alertWarnings(store: AlertStore): string[] {
   const [secrets, sender] = [receiverSecrets(store), senderIn(store)];
   if (secrets.length === 0 || !sender) return [];
   const record = recordBy(store, sender);
-  if (!record) return [`peer ${sender} has not begun to send alerts: if this lasts, upgrade it`];
+  if (!record) return [`peer ${sender} has not begun to send alerts`];
   const failures = new Map(Object.entries(textsIn(record, 'failures')));
   return secrets.flatMap((secret) => {
     const failure = failures.get(secret.metadata.uid);

@@ -1,7 +1,7 @@
 /**
- * Installs the CustomResourceDefinitions of federation, and updates those of an older build. One that somebody else has
- * installed or changed is left alone, and so is one of a newer build: during an upgrade, both hold the `controllers`
- * role in turn.
+ * Installs the CustomResourceDefinitions of federation, and updates those of a lower revision. One that somebody else
+ * has installed or changed is left alone, and so is one of a higher revision: during an upgrade, two releases hold the
+ * `controllers` role in turn.
  */
 import { CONTENT_HASH, contentHash } from '../../api/skein/definition-content.js';
 import { isAlreadyExists, isNotFound } from '../../api/errors.js';

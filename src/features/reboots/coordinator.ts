@@ -173,7 +173,6 @@ export class Coordinator {
       if (!state?.due || problem !== undefined) continue;
       const { allowDowntime } = state.due;
       if (isBlocked(allowDowntime)) continue;
-      if (await this.hasOldPeer(cluster)) break;
       const request = { id: uuid(this.deps.random), automatic: true, allowDowntime };
       await swapRound(this.deps, last, beginRound(last, { ...request, queue: [{ node, boot: state.boot }] }, cluster));
       return { requeueAfterMs: 0 };
@@ -184,11 +183,5 @@ export class Coordinator {
       if (patch) await this.deps.client.patch(NODES, '', nameOf(node), 'merge', patch, { subresource: 'status' });
     }
     return { requeueAfterMs: DUE_MS };
-  }
-
-  /** Such a peer could get the controllers' role, and would leave the round unfinished. */
-  private async hasOldPeer({ peers }: ClusterState): Promise<boolean> {
-    const full = peers.filter(({ isWitness, isPresent }) => !isWitness && isPresent);
-    return (await Promise.all(full.map(({ name }) => askMachine(this.deps, name)))).some(({ isTooOld }) => isTooOld);
   }
 }

@@ -65,10 +65,7 @@ export function readRound(store: Pick<ObjectReader, 'get'>): Round | undefined {
 export const isActive = (round: Round | undefined): round is Round & { readonly phase: RebootPhase } =>
   round !== undefined && round.phase !== 'done' && round.phase !== 'failed' && round.phase !== 'cancelled';
 
-/**
- * A compare-and-swap, for `ObjectStore.write`. It names a resource that is not served, so that a sequencer of an
- * earlier release answers 404.
- */
+/** A compare-and-swap, for `ObjectStore.write`. */
 export const roundWrite = (before: Round | undefined, after: Round) => ({
   swapRebootRound: { before: before ? JSON.stringify(before) : '', after: JSON.stringify(after) },
   group: ROUND_OBJECT.group,

@@ -66,12 +66,7 @@ function answerOf(deps: RoundDeps, node: Stored<Node>): Promise<Answer> {
 
 async function chooseTargets(deps: RoundDeps, cluster: ClusterState, names: RebootRequest['nodes']) {
   const chosen = names?.map((name) => chosenNode(cluster, name)) ?? orderOf(deps, cluster);
-  const peers = cluster.peers.flatMap(({ name }) => nodeNamed(cluster, name) ?? []);
-  const asked = [...new Set([...chosen, ...peers])];
-  const answers = new Map(await Promise.all(asked.map(async (node) => [node, await answerOf(deps, node)] as const)));
-  // Such a peer could get the controllers' role, and would leave the round unfinished.
-  const old = peers.filter((node) => answers.get(node)?.isTooOld).map(nameOf);
-  if (old.length > 0) throw refusal(`${old.join(', ')} runs an earlier release: upgrade all peers first`);
+  const answers = new Map(await Promise.all(chosen.map(async (node) => [node, await answerOf(deps, node)] as const)));
   const queue: Target[] = [];
   const skipped: string[] = [];
   for (const node of chosen) {

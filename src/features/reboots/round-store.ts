@@ -2,7 +2,7 @@
 import { ApiError, type Status } from '../../api/errors.js';
 import { errorText } from '../../base/log.js';
 import { uuid, type Random } from '../../base/random.js';
-import { NodeCallError, type NodeCalls } from '../../client/node-calls/calls.js';
+import type { NodeCalls } from '../../client/node-calls/calls.js';
 import type { Replica } from '../../store/replication/replica.js';
 import type { ClusterStateDeps, ReplicaView } from './cluster-state.js';
 import { roundWrite, type Round } from './record.js';
@@ -17,7 +17,6 @@ export interface RoundDeps extends ClusterStateDeps {
 /** Throws a conflict if the round is no longer `before`, and 503 without a majority. */
 export async function swapRound({ replica, random }: RoundDeps, before: Round | undefined, after: Round) {
   const { code, body } = await replica.write(uuid(random), roundWrite(before, after));
-  if (code === 404) throw new ApiError(409, 'Conflict', 'a peer runs an earlier release: upgrade all peers first');
   if (code >= 300) throw ApiError.fromStatus(body as Partial<Status>);
 }
 
@@ -25,7 +24,6 @@ export interface Answer {
   readonly state?: MachineState;
   /** Why the machine cannot be rebooted. */
   readonly problem?: string;
-  readonly isTooOld?: boolean;
 }
 
 export async function askMachine({ calls }: RoundDeps, node: string, signal?: AbortSignal): Promise<Answer> {
@@ -33,8 +31,6 @@ export async function askMachine({ calls }: RoundDeps, node: string, signal?: Ab
     const state = await calls.call(node, 'reboot.state', {}, { signal });
     return { state, ...(state.refusal === undefined ? {} : { problem: state.refusal.slice(0, 500) }) };
   } catch (error) {
-    if (error instanceof NodeCallError && error.code === 'ERR_UNSUPPORTED')
-      return { problem: 'its agent is of an earlier release: upgrade it first', isTooOld: true };
     return { problem: `its agent does not answer (${errorText(error)})` };
   }
 }

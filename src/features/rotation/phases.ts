@@ -89,8 +89,8 @@ export function beginRotation(order: RotationOrder, { id, self, caHash, nowMs, p
       `${namesOf(away)} cannot be reached: start it, remove it with \`skein peer remove\`, or leave it out with --without`,
     );
   }
-  const outdated = taking.filter(({ report }) => !report);
-  if (outdated.length > 0) return refuse(`the release on ${namesOf(outdated)} cannot rotate keys: upgrade it first`);
+  const silent = taking.filter(({ report }) => !report);
+  if (silent.length > 0) return refuse(`${namesOf(silent)} has not reported its keys yet: try again`);
   const confirmed = order.peers ?? [];
   if (confirmed.length !== taking.length || !taking.every((peer) => confirmed.includes(peer.id)))
     return refuse('the registered peers have changed: run the command again');
@@ -142,9 +142,9 @@ function lagging(rotation: Rotation, { peers }: Observed): PeerState[] {
 
 /** Why the phase does not end, one text for each cause. */
 export function waitingFor(rotation: Rotation, observed: Observed): string[] {
-  const peers = lagging(rotation, observed).map(({ name, alive, report }) => {
+  const peers = lagging(rotation, observed).map(({ name, alive }) => {
     if (!alive) return `peer ${name}, which is down: start it, or run \`skein rotate --without ${name}\``;
-    return report ? `peer ${name}` : `peer ${name}, whose release cannot rotate keys: upgrade it`;
+    return `peer ${name}`;
   });
   if (peers.length > 0 || rotation.phase === 'done') return peers;
   const { objects, nodes } = observed.dependents;

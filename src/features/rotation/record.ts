@@ -1,10 +1,9 @@
 /**
  * The replicated state of a key rotation: one object below no API kind, changed only with a majority. It holds no key.
  *
- * The state is one JSON text, so that a merge takes it whole, also in releases that do not know this object.
+ * The state is one JSON text, so that a merge takes it whole.
  */
 import { BOOTSTRAP_NAMESPACE, BOOTSTRAP_TOKEN_TYPE } from '../../api/bootstrap-token.js';
-import { CAPABILITIES } from '../../api/capabilities.js';
 import { ApiError, conflict } from '../../api/errors.js';
 import { NODES, SECRETS } from '../../api/resource.js';
 import type { RotationPeer, RotationPhase, RotationStage } from '../../api/skein/key-rotation.js';
@@ -42,8 +41,8 @@ export interface Rotation {
   readonly switchedMs?: number;
 }
 
-/** The membership attribute by which a peer reports. A release without rotation has none. */
-export const KEYS_ATTRIBUTE = CAPABILITIES.keyRotation;
+/** The membership attribute by which a peer reports. */
+export const KEYS_ATTRIBUTE = 'keys';
 
 export interface KeyReport {
   /** The hash of the newest CA that the peer has. */

@@ -22,8 +22,6 @@ export interface WantedRules {
   readonly pods: readonly PodRules[];
   /** The uids of pods whose rules stay as they are. */
   readonly untouched: ReadonlySet<string>;
-  /** The time of day from which nothing is held. */
-  readonly expiresAtMs?: number;
 }
 
 /** A rule is known by its comment, because `iptables-save` words the rest in its own way. */
@@ -44,7 +42,7 @@ export function countsIn(saved: string): Map<string, number> {
   return counts;
 }
 
-function rulesOf({ uid, queue }: PodRules, address: IpAddress, expiresAtMs: number | undefined) {
+function rulesOf({ uid, queue }: PodRules, address: IpAddress) {
   const rule = (kind: string, rest: Iptables): [string, Iptables] => {
     const name = `${kind} ${uid} ${address}`;
     // A health check that reaches its own pod through a Service is no client.
@@ -52,18 +50,16 @@ function rulesOf({ uid, queue }: PodRules, address: IpAddress, expiresAtMs: numb
   };
   const count = rule('count', ipt``);
   if (queue === undefined) return [count];
-  const end = expiresAtMs === undefined ? '' : new Date(expiresAtMs).toISOString().slice(0, 19);
-  const hold = ipt`${end ? ipt`-m time --datestop ${ipt.string(end, 19)} ` : ipt``}-j NFQUEUE --queue-num ${queue}`;
-  const kind = end ? 'expiring' : 'hold';
+  const hold = ipt`-j NFQUEUE --queue-num ${queue}`;
   // The kernel may remember a UDP flow for longer than its pod stays awake, so not only new flows are held.
-  return [count, rule(`${kind}-tcp`, ipt` -p tcp --syn ${hold}`), rule(`${kind}-udp`, ipt` -p udp ${hold}`)];
+  return [count, rule('hold-tcp', ipt` -p tcp --syn ${hold}`), rule('hold-udp', ipt` -p udp ${hold}`)];
 }
 
 /** The input of `iptables-restore --noflush` that leads from `saved` to what is wanted; empty if nothing changes. */
-export function planRules(family: IpFamily, saved: string, { pods, untouched, expiresAtMs }: WantedRules): string {
+export function planRules(family: IpFamily, saved: string, { pods, untouched }: WantedRules): string {
   const wanted = new Map(
     pods.flatMap((pod) =>
-      pod.addresses.filter((one) => ipFamilyOf(one) === family).flatMap((one) => rulesOf(pod, one, expiresAtMs)),
+      pod.addresses.filter((one) => ipFamilyOf(one) === family).flatMap((one) => rulesOf(pod, one)),
     ),
   );
   const present = rulesIn(saved);

@@ -39,8 +39,6 @@ const REPAIR_INTERVAL_MS = 60_000;
 const RETRY_MS = 1_000;
 /** One failure wakes nothing: all pods together may need more memory than the node has. */
 const FAILURES_BEFORE_WAKING = 3;
-/** A release that does not know the rules may follow this agent, and would start the pods behind them. */
-const HANDOVER_MS = 120_000;
 /** A pod that has been idle for this long may be put to sleep early, to make room for another. */
 const YIELD_AFTER_MS = 10_000;
 
@@ -164,7 +162,7 @@ export class Sleeper implements SleepSupervisor, HolderListener {
   }
 
   async stop(): Promise<void> {
-    const { kernel, clock, log } = this.deps;
+    const { kernel, log } = this.deps;
     this.isStopped = true;
     await this.running;
     this.cancelTimer?.();
@@ -172,7 +170,7 @@ export class Sleeper implements SleepSupervisor, HolderListener {
     for (const { woken } of this.entries.values()) woken?.resolve();
     const warn = (error: unknown) =>
       log.warn('cannot hand over the rules of sleeping pods', { error: errorText(error) });
-    await kernel?.apply({ ...this.wanted(), expiresAtMs: clock.nowMs() + HANDOVER_MS }).catch(warn);
+    await kernel?.apply(this.wanted()).catch(warn);
     await kernel?.close().catch(warn);
   }
 

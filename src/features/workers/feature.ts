@@ -4,9 +4,7 @@
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { lacksCapability, CAPABILITIES } from '../../api/capabilities.js';
 import type { Feature } from '../feature.js';
-import type { MeshPeer } from '../../p2p/peer-mesh.js';
 import { workerScopesOf } from './guards.js';
 import type { WorkerMember } from './peer/directory.js';
 import type { FeedHub } from './peer/feed-hub.js';
@@ -50,9 +48,6 @@ export async function beginDemotion(
   return clock.timer(DEMOTION_MS, restart);
 }
 
-const outdatedAmong = (peers: readonly MeshPeer[]) =>
-  peers.flatMap(({ name, attributes }) => (lacksCapability(attributes, 'workers') ? [name] : [])).join(', ');
-
 export function createWorkers(
   base: ComponentBase,
   config: { readonly dataDir: string; readonly certificateHours: number },
@@ -62,7 +57,6 @@ export function createWorkers(
   const { peerMesh } = parts.mesh;
   const { clusterId, clusterCidr, serviceCidr, nodeName } = identity;
   const deps = { ...base, client: api.client };
-  peerMesh.setAttribute(CAPABILITIES.workers, true);
   const nodes = new Informer(deps, NODES);
   nodes.addHandler(directory);
   const peers = () => peerMesh.peers().filter(({ witness }) => !witness);
@@ -78,11 +72,7 @@ export function createWorkers(
 
   const scopes = workerScopesOf(api);
   const info = () => feedInfo(parts, peers(), nodes);
-  const outdatedPeers = () => outdatedAmong(peers());
-  const refusal = () =>
-    outdatedPeers() === ''
-      ? parts.rotation.closedFor('a join')
-      : `workers can join once ${outdatedPeers()} is upgraded`;
+  const refusal = () => parts.rotation.closedFor('a join');
 
   async function startHub(): Promise<FeedHub> {
     const feeds = await import('./peer/feed-hub.js');
@@ -141,12 +131,6 @@ export function createWorkers(
     pathMesh: switchboard.mesh,
     routes: workerRoutes(() => (loading ??= load()), demote),
     refusal,
-    warnings: () => ({
-      WorkersUnrestricted:
-        directory.size > 0 && outdatedPeers() !== ''
-          ? [`the build on ${outdatedPeers()} does not restrict workers: upgrade it, or remove the workers`]
-          : [],
-    }),
     status: () => ({ workers: directory.list().map((worker) => statusOf(worker, nodes.get('', worker.name))) }),
   };
 }

@@ -64,9 +64,9 @@ export class AdmittedConnection {
     const abort = new AbortController();
     const cancel = this.clock.timer(this.options.openTimeoutMs, () => abort.abort(new Error('timed out')));
     try {
-      // An offer that an older peer declines costs a round trip, for which the first heartbeat has no time.
-      const protocols = channel === MEMBERSHIP_CHANNEL ? CHANNEL_PROTOCOL : CHANNEL_PROTOCOLS;
-      const stream = await this.connection.newStream(protocols, {
+      // Heartbeats carry the time, so they never repeat.
+      const protocol = channel === MEMBERSHIP_CHANNEL ? CHANNEL_PROTOCOL : REPEATING_PROTOCOL;
+      const stream = await this.connection.newStream(protocol, {
         signal: abort.signal,
         maxOutboundStreams: 256,
       });

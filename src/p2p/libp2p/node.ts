@@ -5,7 +5,6 @@ import { gossipsub, type GossipSub } from '@libp2p/gossipsub';
 import { identify, type Identify } from '@libp2p/identify';
 import type { Libp2p, ServiceMap } from '@libp2p/interface';
 import type { NoiseComponents } from '@libp2p/noise';
-import { ping, type Ping } from '@libp2p/ping';
 import { tcp } from '@libp2p/tcp';
 import { yamux } from '@libp2p/yamux';
 import { createLibp2p } from 'libp2p';
@@ -20,7 +19,6 @@ export interface NodeServices extends ServiceMap {
   /** The components for the relay and for new handshakes, which are added to the running node when they are needed. */
   readonly parts: { readonly components: CircuitRelayTransportComponents & NoiseComponents };
   readonly identify: Identify;
-  readonly ping: Ping;
   readonly pubsub: GossipSub;
 }
 
@@ -57,7 +55,7 @@ export function createNode(options: NodeOptions): Promise<Node> {
       // skein does its own redialling, because libp2p gives up after five attempts.
       reconnectRetries: 0,
     },
-    // Membership watches the connections. The ping service stays, because earlier releases send pings.
+    // Membership watches the connections.
     connectionMonitor: { enabled: false },
     connectionGater: {
       denyDialMultiaddr: () => false,
@@ -66,7 +64,6 @@ export function createNode(options: NodeOptions): Promise<Node> {
     services: {
       parts: (components: CircuitRelayTransportComponents & NoiseComponents) => ({ components }),
       identify: identify(),
-      ping: ping(),
       pubsub: gossipsub({
         globalSignaturePolicy: 'StrictNoSign',
         allowPublishToZeroTopicPeers: true,

@@ -4,7 +4,7 @@
  * connection will do otherwise, so every connected graph of peers becomes a full mesh. A circuit only runs over
  * connections that are older than itself: no loops.
  *
- * A full mesh sends nothing here. Older builds do not answer, and are never chosen as relays.
+ * A full mesh sends nothing here.
  */
 import { pack, unpack } from 'msgpackr';
 import { backoffMs } from '../../base/backoff.js';

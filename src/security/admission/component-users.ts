@@ -1,6 +1,6 @@
 /**
  * The user that admission policies and webhooks see. skein's components write as `system:skein`, which the built-in
- * plugins and sequencers of earlier releases trust, and name their Kubernetes user beside it.
+ * plugins trust, and name their Kubernetes user beside it.
  */
 import type { AdmissionAttributes, Requester } from './admission.js';
 

@@ -26,8 +26,8 @@ export interface Credentials {
     /** The peer that it was made for, of a peer's own. */
     readonly peer?: string;
     /**
-     * Set if the certificate has several common names. Earlier releases approved such a request by one name and
-     * authenticated it by another.
+     * Set if the certificate has several common names. It is refused: its request may have been approved by one
+     * name, and it would be authenticated by another.
      */
     readonly isAmbiguous?: true;
   };

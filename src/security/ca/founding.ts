@@ -58,7 +58,7 @@ export async function foundCluster(
     clusterId,
     clusterCidr: options.clusterCidr,
     serviceCidr: options.serviceCidr,
-    membership: issueMembership(ca, clusterId, peer, deps.clock.nowMs()),
+    membership: issueMembership(ca, clusterId, peer),
     clusterSecret: keys?.clusterSecret ?? deps.random.bytes(32),
     caCertPem: ca.certPem,
     caKeyPem: ca.keyPem,

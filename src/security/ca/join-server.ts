@@ -13,11 +13,9 @@ import {
   type WitnessReply,
 } from './join-protocol.js';
 import { signMembership } from './membership-record.js';
-import { BACKDATE_MS } from './pem.js';
 import { checkToken, JoinError, type JoinErrorCode, type TokenStore } from './token.js';
 
 /** How long a membership record counts: as long as the CA, for removal is by denial, not by expiry. */
-const MEMBERSHIP_LIFE_MS = 10 * 365 * 24 * 3_600_000;
 
 /** The formats of builds that do not report theirs. */
 const FIRST_FORMATS: VersionRange = { oldest: 1, newest: 1 };
@@ -144,8 +142,8 @@ function witnessReply(deps: JoinServerDeps, request: JoinRequest): WitnessReply 
   };
 }
 
-const membershipOf = ({ ca, facts, clock }: JoinServerDeps, peer: Parameters<typeof issueMembership>[2]): string =>
-  Buffer.from(issueMembership(ca, facts.clusterId, peer, clock.nowMs())).toString('base64');
+const membershipOf = ({ ca, facts }: JoinServerDeps, peer: Parameters<typeof issueMembership>[2]): string =>
+  Buffer.from(issueMembership(ca, facts.clusterId, peer)).toString('base64');
 
 async function sign(deps: JoinServerDeps, request: JoinRequest): Promise<string> {
   const { nodeName, peerId, addresses } = request;
@@ -167,15 +165,11 @@ export function issueMembership(
   ca: Pick<ClusterCa, 'keyPem'>,
   clusterId: string,
   peer: { readonly nodeName: string; readonly peerId: string; readonly witness?: true },
-  nowMs: number,
 ): Uint8Array {
   return signMembership(ca.keyPem, {
     clusterId,
     nodeName: peer.nodeName,
     peerId: peer.peerId,
-    // Builds that ask for it must not wait after a clock was set back.
-    notBeforeMs: nowMs - BACKDATE_MS,
-    notAfterMs: nowMs + MEMBERSHIP_LIFE_MS,
     ...(peer.witness ? { witness: true } : {}),
   });
 }

@@ -1,6 +1,7 @@
 /**
  * The proof that a peer belongs to the cluster: its node name and peer id, signed with the CA's key. Shown at the start
- * of every connection, whose handshake has proved the peer id.
+ * of every connection, whose handshake has proved the peer id. A record counts until its peer is revoked or the CA's
+ * key is replaced.
  */
 import { createPublicKey, createPrivateKey, sign, verify, X509Certificate } from 'node:crypto';
 import { Packr } from 'msgpackr';
@@ -9,9 +10,6 @@ export interface MembershipRecord {
   readonly clusterId: string;
   readonly nodeName: string;
   readonly peerId: string;
-  /** Only earlier releases check these times. A record counts until its peer is revoked or the CA's key is replaced. */
-  readonly notBeforeMs: number;
-  readonly notAfterMs: number;
   /** The peer votes and keeps the log, and is trusted with no secret. */
   readonly witness?: true;
 }

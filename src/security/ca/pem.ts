@@ -52,7 +52,7 @@ export const BACKDATE_MS = 24 * 3_600_000;
 export function renewalDueMs(certPem: string): number {
   const certificate = new X509Certificate(certPem);
   const [from, to] = [certificate.notBefore.getTime(), certificate.notAfter.getTime()];
-  // Short-lived ones of earlier builds began when they were made.
+  // A certificate that is valid for less than that was not backdated.
   const lifeMs = to - from > BACKDATE_MS ? to - from - BACKDATE_MS : to - from;
   return to - lifeMs / 3;
 }

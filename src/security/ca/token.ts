@@ -168,7 +168,7 @@ export interface BootstrapTokenSecret {
 }
 
 const PEER_USAGE = 'usage-bootstrap-authentication';
-/** This replaces the peer usage, so that earlier releases reject such a token. */
+/** Each of these replaces the peer usage, so that such a token never admits a full peer. */
 const WITNESS_USAGE = 'usage-skein-witness';
 const WORKER_USAGE = 'usage-skein-worker';
 const NODE_FIELD = 'skein-node';

@@ -1,5 +1,6 @@
 /** The text of `admin.kubeconfig`, for a client certificate with full rights. */
-import { clusterNameOf, SHARED_NAMES } from '../../api/skein/cluster-name.js';
+import { SHARED_CONTEXT } from '../../api/previous-release.js';
+import { clusterNameOf } from '../../api/skein/cluster-name.js';
 import type { CertificatePem } from '../ca/authority.js';
 
 /** Clients merge kubeconfigs by name, so the cluster and the user have names that no other cluster has. */
@@ -28,7 +29,7 @@ contexts:
   context:
     cluster: ${name}
     user: admin@${name}
-- name: ${SHARED_NAMES.context}
+- name: ${SHARED_CONTEXT}
   context:
     cluster: ${name}
     user: admin@${name}

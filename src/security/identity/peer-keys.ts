@@ -58,12 +58,12 @@ export class PeerKeys {
   }
 
   grant({ id, name, witness }: RotationPeer): unknown {
-    const { keyring, clock, handshakeKeys } = this.deps;
+    const { keyring, handshakeKeys } = this.deps;
     const { caCertPem, caKeyPem, clusterSecret, caChain } = keyring.newest;
     if (!witness) return { caCertPem, caKeyPem, clusterSecret: Buffer.from(clusterSecret).toString('base64'), caChain };
     const { prologue, tag } = handshakeKeys(clusterSecret);
     const peer = { nodeName: name, peerId: id, witness };
-    const membership = issueMembership({ keyPem: caKeyPem }, keyring.identity.clusterId, peer, clock.nowMs());
+    const membership = issueMembership({ keyPem: caKeyPem }, keyring.identity.clusterId, peer);
     return {
       caCertPem,
       prologue: Buffer.from(prologue).toString('base64'),
@@ -98,7 +98,7 @@ export class PeerKeys {
         ...identity,
         ...rotation.other,
         ...(await ca.issueServing({ ...this.deps.request(), nodeName, peerId })),
-        membership: issueMembership(ca, clusterId, { nodeName, peerId }, this.deps.clock.nowMs()),
+        membership: issueMembership(ca, clusterId, { nodeName, peerId }),
         formerCaHashes: withFormerCa(identity.formerCaHashes, caCertPem),
         rotation: { ...rotation, stage: 'switched', other: { caCertPem, caKeyPem, clusterSecret } },
       };

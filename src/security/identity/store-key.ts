@@ -1,6 +1,6 @@
 /**
- * The key by which Secrets are encrypted in this machine's store: `D/store.key`. Made together with the store; one that
- * an earlier build made has none and stays readable for that build.
+ * The key by which Secrets are encrypted in this machine's store: `D/store.key`. Made together with the store. A store
+ * without the file has them in clear text.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';

@@ -9,6 +9,7 @@
  * | leading | is the sequencer | a higher epoch shows up, it loses its quorum, or it hands over |
  * | following | promised an epoch | its sequencer dies, or a higher claim asks |
  */
+import { CONFIRMS_READS } from '../../api/previous-release.js';
 import { compareEpochs, NO_EPOCH, sameEpoch, type Epoch } from '../log-entry.js';
 import { laterStamp, NO_STAMP, type Stamp } from '../stamp.js';
 import { CaughtUp } from './caught-up.js';
@@ -331,7 +332,7 @@ export class ElectionState {
       leader: this.leader,
       size: view?.members.length ?? 0,
       head: context.state.head,
-      confirms: true,
+      ...CONFIRMS_READS,
       ...(context.isDiskFull() ? { isDiskFull: true } : {}),
       ...(context.isDiskSlow?.() ? { isDiskSlow: true } : {}),
       ...(majorityRttMs === undefined ? {} : { majorityRttMs }),

@@ -79,7 +79,7 @@ export class Handover {
   private successor({ view }: LeaderTerm): string | undefined {
     // There is no handover while peers are joining or being resynchronized.
     if (view.voters.length !== this.context.alive().length) return undefined;
-    // Nor with a witness of an older build, which would refuse the successor.
+    // Nor before the round trip to each voter is measured.
     if (view.voters.some((peer) => peer !== this.context.self && this.context.rttMs?.(peer) === undefined))
       return undefined;
     const { majorityRttMs, peerStates } = this.electionState;

@@ -101,7 +101,7 @@ export class LeaderTerm {
     this.lease = new ReadLease(context.clock, {
       ask: (round) => {
         for (const peer of this.current.members) {
-          if (memory.peerStates.get(peer)?.confirms) context.send(peer, { t: 'confirm', epoch, round });
+          if (peer !== context.self) context.send(peer, { t: 'confirm', epoch, round });
         }
       },
       confirmed: (roundOf) => this.confirmedRound(roundOf),
@@ -204,9 +204,7 @@ export class LeaderTerm {
     if (!strict) return Infinity;
     return reachedBy(quorumOf(this.registry), (peer) => {
       if (!voters.includes(peer)) return 0;
-      const state = this.memory.peerStates.get(peer);
-      // A peer of an older build cannot be asked.
-      return peer === this.context.self || (state && !state.confirms) ? Infinity : roundOf(peer);
+      return peer === this.context.self ? Infinity : roundOf(peer);
     });
   }
 

@@ -4,6 +4,7 @@
  */
 import { commonVersion, isWithin, type VersionRange } from '../../base/version-range.js';
 import { FIRST_FORMAT, FORMATS } from '../../api/formats.js';
+import type { NARROWS_DIFFERENCES } from '../../api/previous-release.js';
 import { pack, unpack, type Epoch, type LoggedReply, type Position } from '../log-entry.js';
 import type { Revision, WriteReply } from '../object-store.js';
 import type { SeenWrites } from '../seen-writes.js';
@@ -72,10 +73,7 @@ export type Message =
 
 /** The messages that resynchronize a peer whose log has diverged from the sequencer's (see sync-server.ts). */
 export type SyncMessage = SyncStep & {
-  /**
-   * How many messages the sender has sent in this session, including this one; absent in the first, and from older
-   * builds.
-   */
+  /** How many messages the sender has sent in this session, including this one; absent in `sync-start`. */
   readonly n?: number;
 };
 
@@ -85,23 +83,22 @@ type SyncStep =
       readonly epoch: Epoch;
       readonly session: number;
       /** Ends of terms on the sender's line; see `divergence.ts`. */
-      readonly ends?: readonly Position[];
+      readonly ends: readonly Position[];
     }
-  /** One digest per bucket. With `narrows`, the sender answers `sync-narrow`, and accepts the differences in parts. */
-  | {
+  /** One digest per bucket. */
+  | (Partial<typeof NARROWS_DIFFERENCES> & {
       readonly t: 'sync-digest';
       readonly session: number;
       readonly buckets: readonly string[];
-      readonly narrows?: true;
       /** Ids of the answers that the sender has to hand over. */
       readonly answers?: readonly string[];
       /** The ends of terms in the sender's history, and those that were reported to it and that it also has. */
       readonly ends?: readonly Position[];
-      /** The sender takes records packed, as they rest in memory. */
+      /** The sender takes records packed, as they rest in memory. A witness does not. */
       readonly unpacks?: true;
       /** The term in which a majority last recorded the sender's history; absent if there is none. */
       readonly majority?: Epoch;
-    }
+    })
   /** The digests of the leaves of each of these buckets; the receiver reports which of them differ. */
   | {
       readonly t: 'sync-narrow';
@@ -115,14 +112,13 @@ type SyncStep =
       readonly t: 'sync-differ';
       readonly session: number;
       readonly buckets: readonly number[];
-      readonly leaves?: readonly number[];
+      readonly leaves: readonly number[];
       readonly entries: readonly RecordState[];
       /** What the receiver last wrote up to here is known, and needs no merge if it is among the entries. */
-      readonly parted?: Revision;
+      readonly parted: Revision;
       /** The sender may have evicted the receiver's pods on a guess, so those are wanted however old they are. */
       readonly guessed?: true;
-      /** Absent: true. */
-      readonly last?: boolean;
+      readonly last: boolean;
       /** In the last part: which of the replies are wanted; absent means all. */
       readonly unknown?: readonly string[];
     }
@@ -138,16 +134,14 @@ type SyncStep =
       readonly homes: readonly string[];
       /** Until when the peer was in sync with some peer that is in sync with the sequencer. */
       readonly common?: Stamp;
-      /** In the last offer: when the peer was last in sync with each other one. Earlier builds omit it. */
+      /** In the last offer: when the peer was last in sync with each other one. */
       readonly contacts?: Readonly<Record<string, Stamp>>;
-      /** In the last offer: the writes that the peer's state includes. Earlier builds omit it. */
+      /** In the last offer: the writes that the peer's state includes. A witness's are left out. */
       readonly seen?: SeenWrites;
-      /** In the last offer: the peer's watermark. Earlier builds omit it. */
+      /** In the last offer: the peer's watermark. A witness's is left out. */
       readonly collected?: Collected;
-      /** The wanted keys of which the peer has no record, not even a tombstone. Earlier builds omit it. */
+      /** The wanted keys of which the peer has no record, not even a tombstone. A witness's are left out. */
       readonly lacks?: readonly string[];
-      /** What earlier builds use in place of `lacks`: the keys and versions that the peer's side has deleted. */
-      readonly buried?: readonly (readonly [key: string, version: Stamp])[];
       /** This part of the differences has been offered completely, and the next one is requested. */
       readonly next?: true;
       readonly last: boolean;
@@ -159,11 +153,11 @@ type SyncStep =
       readonly records: readonly Uint8Array[];
       /** More of them, packed. */
       readonly packs?: readonly PackedRecords[];
-      /** The change history of each record, and then of each packed one; an older peer sends none. */
+      /** The change history of each record, and then of each packed one; a witness gets none. */
       readonly pasts?: readonly Uint8Array[];
       /** Keys that do not exist at `position`. */
       readonly absent: readonly string[];
-      /** In the last piece: the writes that the state at `position` includes. Earlier builds omit it. */
+      /** In the last piece: the writes that the state at `position` includes. A witness gets none. */
       readonly seen?: SeenWrites;
       readonly last: boolean;
       readonly position: Position;

@@ -12,8 +12,6 @@ export interface RevokedPeer extends KubeObject {
   readonly node: string;
   /** RFC 3339. */
   readonly revoked: string;
-  /** Earlier releases delete the record after this time. */
-  readonly expires: string;
 }
 
 export const REVOKED_PEERS: GroupResource<RevokedPeer> = Object.freeze({
@@ -35,5 +33,4 @@ export const revokedPeer = (id: string, node: string, revoked: string): RevokedP
   metadata: { name: id, uid: id },
   node,
   revoked,
-  expires: '9999-12-31T23:59:59Z',
 });

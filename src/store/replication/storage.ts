@@ -47,11 +47,11 @@ export interface StoredMeta {
   readonly peers: readonly string[];
   /** What was here was damaged, and nothing has come from the other peers yet: this is no cluster's state. */
   readonly rebuilding?: true;
-  /** This peer expects its removal; see `hold-state.ts`. Earlier builds ignore it. */
+  /** This peer expects its removal; see `hold-state.ts`. */
   readonly leaving?: boolean;
-  /** When this peer was last in sync with each other one; absent in stores of earlier builds. */
+  /** When this peer was last in sync with each other one. Absent: never, as far as is known. */
   readonly contacts?: Readonly<Record<string, Stamp>>;
-  /** The writes that the records include. Earlier builds do not advance it. */
+  /** The writes that the records include. It is a lower bound. Absent: none. */
   readonly seen?: SeenWrites;
 }
 
@@ -183,8 +183,8 @@ export class ReplicaStorage {
   }
 
   /**
-   * The cluster may have come to a level that nothing here was written in yet: what an older build would write would
-   * pass for it.
+   * The cluster may have come to a level that nothing here was written in yet: what a build without that level
+   * would write would pass for it.
    */
   private checkLevel(registry: PeerRegistry | undefined): void {
     const level = levelOf(registry);

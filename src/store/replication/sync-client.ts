@@ -1,4 +1,5 @@
 /** The peer's side of a synchronisation; see `sync-server.ts` for the conversation. */
+import { NARROWS_DIFFERENCES } from '../../api/previous-release.js';
 import { stringifyJson } from '../../base/json.js';
 import { WorkSlices } from '../../base/work-slices.js';
 import { differingLeaves, leavesIn, type RecordState } from '../digest-tree.js';
@@ -6,7 +7,7 @@ import { compareEpochs, type Epoch, type LoggedReply, type Position } from '../l
 import { keyString, parseKey } from '../object-store.js';
 import type { ObjectRecord } from '../record.js';
 import { encodeHeld, recordOf, type HeldRecord } from '../packed-record.js';
-import { hasSeen, type SeenWrites } from '../seen-writes.js';
+import type { SeenWrites } from '../seen-writes.js';
 import type { Stamp } from '../stamp.js';
 import type { ReplicaContext } from './context.js';
 import type { SnapshotInstall } from './snapshot-install.js';
@@ -105,7 +106,7 @@ export class SyncClient {
     return !begun || (compareEpochs(epoch, begun.epoch) || session - begun.session) > 0;
   }
 
-  private begin(from: string, { epoch, session, ends = [] }: SyncMessage & { t: 'sync-start' }): void {
+  private begin(from: string, { epoch, session, ends }: SyncMessage & { t: 'sync-start' }): void {
     this.cancel();
     this.begun = { epoch, session };
     this.session = session;
@@ -119,7 +120,7 @@ export class SyncClient {
       t: 'sync-digest',
       session,
       buckets: this.view.digests.buckets(),
-      narrows: true,
+      ...NARROWS_DIFFERENCES,
       unpacks: true,
       answers: state.replies.newest(REPLIES_OFFERED).map(({ id }) => id),
       ends: endsToCompare(state.log, ends),
@@ -146,7 +147,7 @@ export class SyncClient {
   }
 
   private offerFor(message: SyncMessage & { t: 'sync-differ' }): Offer {
-    const { buckets, leaves = [], entries, last = true, unknown, parted = 0, guessed } = message;
+    const { buckets, leaves, entries, last, unknown, parted, guessed } = message;
     const view = this.view as RecordsView;
     const theirs = new Map(entries.map(([key, version]) => [key, version]));
     const isOther = ([key, version, revision]: RecordState) => {
@@ -179,16 +180,6 @@ export class SyncClient {
     if (home === undefined) return false;
     const contact = policies.contactWith?.(home, (node) => this.recordOf(keyString(node))?.value);
     return contact === 'reached' || this.homes().includes(home);
-  }
-
-  /** Returns the records that this peer has applied and no longer has, for a sequencer of an earlier build. */
-  private deletedAmong(lacking: readonly RecordState[]): (readonly [string, Stamp])[] {
-    return lacking.flatMap(([key, text]) => {
-      const version = text as Stamp;
-      const { group, resource } = parseKey(key);
-      const isCollected = version <= this.collected.upTo || !this.context.policies.policyOf(group, resource).tombstones;
-      return isCollected && hasSeen(this.seen, version) ? [[key, version] as const] : [];
-    });
   }
 
   /** The next records of the part that is being offered, as many as a message takes. */
@@ -234,7 +225,6 @@ export class SyncClient {
       homes: this.homes(),
       common: this.common(),
       lacks: lacking.map(([key]) => key),
-      buried: this.deletedAmong(lacking),
       ...(next ? { next } : {}),
       ...(last
         ? { contacts: this.context.storage.current.contacts ?? {}, seen: this.seen, collected: this.collected }

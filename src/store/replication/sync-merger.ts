@@ -35,7 +35,7 @@ export interface SyncPeer extends OtherSide {
   readonly met: Stamp;
   /** The writes that the peer's state includes. */
   seen: SeenWrites;
-  /** The peer's watermark; undefined from a witness or an earlier build. */
+  /** The peer's watermark; undefined from a witness. */
   collected: Collected | undefined;
   /** How many objects one side had deleted, although it had collected their tombstones. */
   dropped: number;
@@ -185,8 +185,7 @@ export class SyncMerger {
     const lines = this.linesOf(newcomer);
     if (this.isMajorityOnly(sides, newcomer)) {
       const newer = lines === 0 ? compareDecisions(theirs, ours) : -lines;
-      // A later write of the other side is then one that ignored the policy: of an earlier build, or from before it was
-      // set.
+      // A later write of the other side is then one that was made before the policy was set.
       const kept = newer < 0 || (lines === 0 && this.isMajorityTerm) ? 'ours' : 'theirs';
       if (newer !== 0) return this.byMajority(sides, kept, policy, newcomer);
     }

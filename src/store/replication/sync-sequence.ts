@@ -14,9 +14,8 @@ export class SyncSequence {
     return { ...message, n: this.said };
   }
 
-  /** Whether this is the next message in sequence. An older build sends no numbers. */
+  /** Whether this is the next message in sequence. */
   hears({ n }: SyncMessage): boolean {
-    if (n === undefined) return true;
     if (n !== this.heard + 1) return false;
     this.heard = n;
     return true;

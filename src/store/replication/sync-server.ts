@@ -173,7 +173,7 @@ export class SyncServer {
         session.unknown = message.answers?.filter((id) => !this.context.state.replies.to(id));
         session.parted = this.partedFrom(message);
         session.unpacks = message.unpacks === true;
-        this.compare(peer, session, message.buckets, message.narrows === true);
+        this.compare(peer, session, message.buckets);
         return;
       case 'sync-leaves':
         session.leaves = [...message.leaves];
@@ -213,21 +213,12 @@ export class SyncServer {
   /**
    * Finds the buckets that differ, and has the peer say which of their leaves do when that spares more than it costs.
    */
-  private compare(peer: string, session: Session, theirs: readonly string[], narrows: boolean): void {
+  private compare(peer: string, session: Session, theirs: readonly string[]): void {
     const { state, options } = this.context;
     const { digests } = state.table;
     session.changed = new Set();
     const ours = digests.buckets();
     const differ = differingBuckets(ours, theirs);
-    if (!narrows) {
-      this.say(peer, session, {
-        t: 'sync-differ',
-        session: session.id,
-        buckets: differ,
-        entries: this.entriesOf(differ),
-      });
-      return;
-    }
     if (theirs.every((digest) => digest === EMPTY)) {
       session.needsAll = true;
       this.tellPart(peer, session);
@@ -246,7 +237,7 @@ export class SyncServer {
     this.say(peer, session, { t: 'sync-narrow', session: session.id, buckets: narrowed, leaves });
   }
 
-  private entriesOf(buckets: readonly number[], leaves: readonly number[] = []): RecordState[] {
+  private entriesOf(buckets: readonly number[], leaves: readonly number[]): RecordState[] {
     const { table } = this.context.state;
     const keys = [...buckets.flatMap(leavesIn), ...leaves].flatMap((leaf) => table.digests.keysIn(leaf));
     return keys.flatMap((key): RecordState[] => {
@@ -290,7 +281,7 @@ export class SyncServer {
     session.contacts = message.contacts;
     session.seen = message.seen ?? [];
     session.collected = message.collected;
-    for (const key of message.lacks ?? message.buried?.map(([name]) => name) ?? []) session.lacks.push(key);
+    for (const key of message.lacks ?? []) session.lacks.push(key);
     if (!message.last) {
       if (message.next) this.tellPart(peer, session);
       else this.say(peer, session, { t: 'sync-more', session: session.id });

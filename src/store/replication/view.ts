@@ -23,11 +23,11 @@ export interface View {
   /** The members whose log matches the sequencer's history, sorted. They count for acknowledgements. */
   readonly voters: readonly string[];
   readonly roles: Readonly<Record<string, RoleHolder>>;
-  /** The sequencer answers only with the agreement of a quorum of the registered peers. Older builds never do. */
+  /** The sequencer answers only with the agreement of a quorum of the registered peers. */
   readonly strict?: true;
   /**
    * The sequencer has every write that a quorum committed in this epoch or a later one: each later term in its history
-   * was elected by a quorum with no fuller log. Absent from older builds.
+   * was elected by a quorum with no fuller log. Absent if that is not known.
    */
   readonly completeFrom?: Epoch;
 }
@@ -63,8 +63,6 @@ export interface PeerState {
    * sequencer.
    */
   readonly majorityRttMs?: number;
-  /** The peer answers `confirm`, which older builds do not. */
-  readonly confirms?: true;
   /** The peer's disk is full or hangs, so it takes no part although it is alive. */
   readonly isDiskFull?: true;
   /** The peer's disk has stalled recently, so its roles must move. */

@@ -14,7 +14,7 @@ export interface Checkpoint {
 
 export interface Collected {
   readonly upTo: Stamp;
-  /** It is behind `upTo` if tombstones were collected while a peer was away. Earlier builds write none. */
+  /** It is behind `upTo` if tombstones were collected while a peer was away. Absent: none was made yet. */
   readonly checkpoint?: Checkpoint;
 }
 

@@ -12,8 +12,7 @@ export interface Peer {
 
 interface Known {
   readonly self: string;
-  /** Peers of 0.4.0 and earlier do not send it. */
-  readonly cluster?: string;
+  readonly cluster: string;
   readonly peers: readonly Peer[];
 }
 
@@ -115,7 +114,7 @@ export class PeerConnection {
   }
 
   private take(url: string, { self, cluster, peers }: Known): void {
-    if (cluster !== undefined) this.cluster.value = cluster;
+    this.cluster.value = cluster;
     const moved = url !== this.current.value.url;
     if (moved || self !== this.current.value.name) this.current.value = { name: self, url };
     if (JSON.stringify(peers) !== JSON.stringify(this.peers.value)) this.peers.value = peers;

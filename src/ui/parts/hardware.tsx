@@ -8,7 +8,7 @@ import { bytesText } from '../../base/bytes-text.js';
 import { Failure } from './failure.js';
 import { Facts } from './small.js';
 
-/** Nodes of earlier releases report none of these. */
+/** A node leaves out what it cannot read. */
 interface Spec {
   readonly machine_model?: string;
   readonly cpu_model?: string;

@@ -42,7 +42,6 @@ const COLUMNS: readonly Column<NodePair>[] = [
 ];
 
 export function Paths(): JSX.Element | null {
-  // A peer of an older release has no such report.
   const report = usePolled<NetworkReport>(NETWORK_PATH).value;
   const pairs = report ? pairsOf(report) : [];
   if (pairs.length === 0) return null;

@@ -39,8 +39,6 @@ const SOCKET_MAKER = `process.on('message', ({ id, address, port }) => {
 });`;
 
 export interface Agent extends Pick<NetworkOptions, 'mode' | 'mtu' | 'openPorts' | 'routedFrom'> {
-  /** A release without probes and tunnels. */
-  readonly released?: boolean;
   readonly lacksWireguard?: boolean;
 }
 
@@ -112,14 +110,14 @@ export class Sites {
   }
 
   /** Starts a node's network, or starts it again as a restarted agent would. Its pod is made the first time. */
-  async start(name: string, { released, lacksWireguard, ...options }: Agent = {}): Promise<void> {
+  async start(name: string, { lacksWireguard, ...options }: Agent = {}): Promise<void> {
     await this.stop(name);
     const host = this.host(name);
     const real = inNamespace(this.namespaceOf(name));
     const command: Command = {
       run: (program, ...rest) => real.run(lacksWireguard && program === 'wg' ? 'wg-missing' : program, ...rest),
     };
-    const attributes = released ? { version: 'v1' } : { version: 'v2', podNetwork: options.mode ?? 'auto' };
+    const attributes = { version: 'v2', podNetwork: options.mode ?? 'auto' };
     const mesh = this.mesh.join(name, attributes, [host.publicAddress]);
     const paths = { mesh, random: systemRandom, addresses: () => [host.address], openSocket: host.openSocket };
     const events = new KernelEvents(this.deps, ADDRESSES_AND_ROUTES, (program, args, followed) =>
@@ -128,7 +126,7 @@ export class Sites {
     const ipv6 = { current: ipv6Of('fd00::/48'), onChange: () => () => undefined };
     const log = this.loggerOf(name);
     const network = new NodeNetwork(
-      { ...this.deps, log, command, nodes: this.nodes, events: [events], ipv6, ...(released ? {} : { paths }) },
+      { ...this.deps, log, command, nodes: this.nodes, events: [events], ipv6, paths },
       { ...options, nodeName: name, stateDir: `${this.pods.directory}/${name}` },
     );
     host.running = { network, events };

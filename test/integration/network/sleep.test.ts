@@ -135,9 +135,7 @@ for _ in range(3000):
     );
   });
 
-  it('holds nothing once the rules have expired, and removes them all', async () => {
-    await apply({ expiresAtMs: Date.now() - 5_000 });
-    assert.equal(await python(connect(CLIENT, A)), 'connected\n');
+  it('removes all rules', async () => {
     await apply({ pods: [], untouched: new Set(['b']) });
     assert.deepEqual([...countsIn(await saved()).keys()], ['b']);
     await apply({ pods: [] });

@@ -215,16 +215,8 @@ describe('two machines on one private link', function () {
     add chain bridge cloud check { type filter hook forward priority 0; }
     add rule bridge cloud check ip saddr != 192.168.1.0/24 drop'`;
 
-  it('route directly while one runs an earlier release, and say that it cannot encrypt', async () => {
-    await sites.start('a', { released: true });
-    await sites.start('b', { released: true });
-    await sites.until('pods are connected', () => sites.fetches('a', 'b'));
+  it('confirm the direct route with a probe', async () => {
     await sites.start('a');
-    assert.ok(await sites.fetches('a', 'b', 4, 20));
-    assert.deepEqual(sites.status('a', 'b'), { node: 'b', path: 'direct', encrypted: false, sameLink: true });
-  });
-
-  it('confirm the direct route with a probe once both are upgraded', async () => {
     await sites.start('b');
     await sites.connected('a', 'b', 'direct');
   });

@@ -1,5 +1,6 @@
 /** Peers of different releases, names and networks. They need no containers, so their runtime is the fake one. */
 import assert from 'node:assert/strict';
+import { PREVIOUS_RELEASE } from '../../../src/api/previous-release.js';
 import { MAIN } from '../../e2e/harness/program.js';
 import { hasPeers, inTurn, join, on, restart, type Act, type Suite } from './case.js';
 
@@ -22,14 +23,16 @@ const isReady =
   (site) =>
     site.until(`h${host}`, async () => site.cluster.nodeIsReady(await site.cluster.api(1), `h${host}`));
 
-const ISOLATED = JSON.stringify({
-  apiVersion: 'v1',
-  kind: 'PodTemplate',
-  metadata: { name: 'isolated' },
-  template: { spec: { hostUsers: false, containers: [{ name: 'app', image: 'busybox:skein' }] } },
-});
+/** No real fault lets gossip through a peer that relays nothing, so it is injected. */
+const relays =
+  (host: number, isRelaying: boolean): Act =>
+  ({ cluster }) => {
+    const injector = new URL('./relay-injector.mjs', import.meta.url).href;
+    Object.assign(cluster.agent(host).env, { NODE_OPTIONS: isRelaying ? '' : `--import ${injector}` });
+    return Promise.resolve();
+  };
 
-/** The hosts form a chain. An old peer in it passes gossip on, but relays no connection. */
+/** The hosts form a chain. */
 const chain = (action: '-I' | '-D') =>
   inTurn(
     ...HOSTS.flatMap((host) =>
@@ -48,31 +51,16 @@ export const membership: Suite = {
   env: { SKEIN_RUNTIME: 'fake' },
   cases: [
     {
-      when: 'a peer has an old release',
+      when: 'a peer has the previous release',
       provoke: inTurn(install(2, 'old'), join(2), hasPeers(2)),
-      expect: { UpgradeIncomplete: [/or older on h2/, /install the new release/] },
-      fix: inTurn(install(2, 'new'), restart(2)),
-    },
-    {
-      when: 'a peer returns to a release without workers and user namespaces',
-      provoke: inTurn(
-        async ({ cluster }) => cluster.agent(3).start('--join', await cluster.agent(1).createToken('--worker')),
-        isReady(3),
-        `kubectl create -f - <<<'${ISOLATED}'`,
-        install(2, 'old'),
-        restart(2),
-      ),
       expect: {
-        WorkersUnrestricted: [/the build on h2/, /install the new release/],
+        UpgradeIncomplete: [new RegExp(`${RegExp.escape(PREVIOUS_RELEASE)} on h2`), /install the new release/],
       },
       fix: inTurn(install(2, 'new'), restart(2)),
     },
     {
       when: 'a machine returns whose name another has taken',
       provoke: inTurn(
-        'skein peer remove h3',
-        stop(3),
-        on(3, 'rm -r "${SKEIN_DATA_DIR:?}"'),
         async ({ cluster }) => cluster.agent(4).start('--name', 'h3', '--join', await cluster.agent(1).createToken()),
         hasPeers(3),
         stop(4),
@@ -90,13 +78,13 @@ export const membership: Suite = {
     },
     {
       when: 'firewalls leave only a chain of peers',
-      provoke: inTurn(install(2, 'old'), restart(2), hasPeers(4), chain('-I')),
+      provoke: inTurn(relays(2, false), restart(2), hasPeers(4), chain('-I')),
       expect: { PeerUnconnected: [/peer h4 is heard of through others/, /Open the peer port \(7443\)/] },
       fix: inTurn(
         chain('-D'),
         (site) =>
           site.until('the connection', async () => !(await site.shell('skein status || true')).includes('is heard of')),
-        install(2, 'new'),
+        relays(2, true),
         restart(2),
       ),
     },

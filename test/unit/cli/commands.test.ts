@@ -289,10 +289,6 @@ service/web   ClusterIP   10.96.7.7    <none>        80/TCP    0s
         err: 'error: there is no token "b2"\n',
       });
       assert.equal(calls[0], 'POST /skein/v1/tokens {"ttlSeconds":5400}');
-      // This peer answers as an earlier release does.
-      const { code, out } = await cli(`token create --witness -s ${endpoint}`);
-      assert.deepEqual([code, out], [1, '']);
-      assert.match(calls.at(-1) ?? '', /^DELETE \/skein\/v1\/tokens\/a1/);
     });
 
     it('image import sends the archive and prints the tags', async () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { forbidden, notFound, serviceUnavailable } from '../../../src/api/errors.js';
+import { forbidden, serviceUnavailable } from '../../../src/api/errors.js';
 import { formatMaintenance, MAINTENANCE, maintenanceOf } from '../../../src/api/skein/maintenance.js';
 import { NODES } from '../../../src/api/resource.js';
 import type { Node } from '../../../src/api/types/core-v1.js';
@@ -52,7 +52,6 @@ describe('the maintenance mark of `skein upgrade`', () => {
     await assert.rejects(guarded(active), /a was not upgraded, because a round of reboots is in progress/);
     assert.deepEqual([seen, reason()], [['upgrade'], undefined]);
     assert.equal(await guarded(() => Promise.resolve({ round: { outcome: 'done' } })), 'upgraded');
-    assert.equal(await guarded(() => Promise.reject(notFound(NODES, ''))), 'upgraded');
   });
 
   it('refuses the upgrade while any node is away for a reboot or a shutdown', async () => {

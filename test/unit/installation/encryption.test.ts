@@ -26,7 +26,7 @@ describe('an installation or upgrade', () => {
 
   it('stops if it would cut off another node, and names it', () => {
     assert.match(judged({ paths: [{ ...able, says: bare }] }) ?? '', /b lacks WireGuard/);
-    assert.match(judged({ paths: [{ ...able, says: 'legacy' }] }) ?? '', /b runs .* an upstream kubelet/);
+    assert.match(judged({ paths: [{ ...able, says: 'legacy' }] }) ?? '', /b runs an upstream kubelet/);
     assert.match(judged({ podNetwork: 'auto', paths: [{ ...able, says: bare, path: 'vxlan' }] }) ?? '', /b lacks/);
   });
 

@@ -51,7 +51,7 @@ describe('messages that are sent again', () => {
     return { got: got.slice(1), bytes, freed };
   }
 
-  it('cost four bytes each, unless the reader is of an earlier release', async () => {
+  it('cost four bytes each, unless the stream keeps no recent messages', async () => {
     const groups = Array.from({ length: 60 }, () => [new Uint8Array(300).fill(1), new Uint8Array(700).fill(2)]);
     assert.equal((await transfer(groups)).bytes, 1_000 + 120 * 4);
     assert.equal((await transfer(groups, false)).bytes, 60 * 1_000 + 120 * 4);

@@ -260,9 +260,6 @@ export function deleteCollection(context: WriteContext): Outcome {
   if (!info.verbs.includes('deletecollection')) throw methodNotAllowed();
   const labels = parseLabelSelector(request.labelSelector ?? '');
   const fields = parseFieldSelector(info, request.fieldSelector ?? '', info.rules?.selectableFields);
-  // Only a peer of an earlier release sends this. The stored objects may lack the fields, and would then match `!=`.
-  if (info.view?.remote && info.rules?.selectableFields.some((field) => request.fieldSelector?.includes(field)))
-    throw badRequest('the peer that took this request cannot select converted objects by their fields: upgrade it');
   const parameters = { ...request.deletion, ...optionsFromBody(context) };
   const namespace = info.namespaced && request.namespace !== '' ? request.namespace : undefined;
   const { collectionAfter = '', collectionKnownAt = 0 } = request;

@@ -1,5 +1,5 @@
 /**
- * Ratcheting for what controllers derive from a stored object. A Deployment that an earlier release accepted keeps
+ * Ratcheting for what controllers derive from a stored object. A Deployment that was once accepted keeps
  * getting pods, and a Service its endpoints, even if their template or ports break a rule that was added since.
  */
 import type { FieldError } from '../../../api/errors.js';

@@ -13,7 +13,7 @@ type Conditions = NonNullable<NonNullable<Service['status']>['conditions']>;
 
 const conditionOf = ({ status }: Service) => status?.conditions?.find(({ type }) => type === TYPE);
 
-/** Entries such as `IPv4 80/TCP`. Undefined if nothing is recorded, as for a Service of an earlier release. */
+/** Entries such as `IPv4 80/TCP`. Undefined if nothing is recorded. */
 export const recordedPorts = (service: Service): readonly string[] | undefined =>
   conditionOf(service)?.message?.split(', ');
 

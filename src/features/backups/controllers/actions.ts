@@ -67,7 +67,7 @@ export interface OpenTarget {
   stage(successor: Successor): Promise<readonly string[]>;
 }
 
-/** The staged data on the nodes. Throws `ERR_NO_ROOM`, or `ERR_UNSUPPORTED` for a node of an earlier release. */
+/** The staged data on the nodes. Throws `ERR_NO_ROOM`. */
 export interface Staging {
   room(node: string, wanted: { bytes: number; isDirectory: boolean; old: readonly string[] }): Promise<StagingRoom>;
   has(successor: Successor): Promise<boolean>;

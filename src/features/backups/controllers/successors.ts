@@ -59,7 +59,6 @@ export class Successors {
     try {
       return { ready, notes: await target.stage(successor) };
     } catch (error) {
-      if (hasBackupCode(error, 'ERR_UNSUPPORTED')) return this.prepare({ ...successor, way: 'later' }, target);
       // Small files take more room than their archive does.
       if (!hasBackupCode(error, 'ERR_NO_ROOM') || successor.old === undefined) throw error;
       if (!this.allowsDataLoss) throw new BackupError(`${errorText(error)} beside today's. ${RISK}`);
@@ -85,7 +84,6 @@ export class Successors {
     const warnings: string[] = [];
     for (const one of successors.filter(({ way }) => way === 'staged')) {
       await this.deps.staging.discard(one).catch((error: unknown) => {
-        if (hasBackupCode(error, 'ERR_UNSUPPORTED')) return;
         warnings.push(`${titleOf(one)}: ${one.name} may be left on node ${one.node}: ${errorText(error)}`);
       });
     }
@@ -98,8 +96,6 @@ export class Successors {
     try {
       room = await this.roomOn(node, group, bytes);
     } catch (error) {
-      if (hasBackupCode(error, 'ERR_UNSUPPORTED'))
-        return { way: 'later', warning: `node ${node} has an earlier release, so its room is not checked` };
       const warning = `the room on node ${node} is not known: ${errorText(error)}`;
       if (this.allowsDataLoss) return { way: 'later', warning };
       throw new BackupError(`${warning}. Try again, or add --allow-data-loss`);

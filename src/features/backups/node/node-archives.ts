@@ -16,7 +16,6 @@ function asBackupError(error: unknown): never {
 
 function asPathError(error: unknown): never {
   if (!(error instanceof NodeCallError)) throw error;
-  if (error.code === 'ERR_UNSUPPORTED') throw new BackupError('its node must be upgraded first', 'ERR_PATH_REFUSED');
   if (error.code === 'ERR_NO_DATA') throw new BackupError(error.message, error.code);
   const isFinal = error.code === 'ERR_VOLUME_REFUSED' || error.code === 'ERR_UNUSABLE_ARCHIVE';
   throw new BackupError(error.message, isFinal ? 'ERR_PATH_REFUSED' : 'ERR_BACKUP');

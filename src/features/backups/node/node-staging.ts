@@ -11,7 +11,6 @@ const MAX_NOTES = 3;
 const MAX_NOTE_LENGTH = 500;
 const CODES: Readonly<Record<string, BackupError['code']>> = {
   ERR_POOL_FULL: 'ERR_NO_ROOM',
-  ERR_UNSUPPORTED: 'ERR_UNSUPPORTED',
   ERR_VOLUME_REFUSED: 'ERR_PATH_REFUSED',
 };
 

@@ -88,7 +88,7 @@ export function accessTo(target: TargetPlace, credentials: Credentials): Access 
   };
 }
 
-/** The exit code since restic 0.17. Earlier releases report this only in the error message. */
+/** The exit code since restic 0.17. Before that, restic reports this only in the error message. */
 const NO_REPOSITORY = 10;
 const NO_CONFIG = /unable to open config file: [^\n]{0,100}(?:specified key|specified bucket|file) does not exist/i;
 /** Since 0.17, restic treats this as a transient error and retries until it is stopped. */

@@ -47,12 +47,12 @@ function followProgress({ clock, calls, onBytes }: DelegatorDeps, node: string, 
     onBytes(Math.max(0, bytes - (last ?? bytes)));
     last = bytes;
   };
-  // error-exempt: a peer that does not answer, or has an earlier release, shows no progress.
+  // error-exempt: a peer that does not answer shows no progress.
   const ask = () => calls.call(node, 'backups.progress', {}, { signal }).then(note, () => undefined);
   return clock.interval(PROGRESS_MS, () => void ask());
 }
 
-/** Undefined if that peer cannot do it: it has an earlier release, or no restic. */
+/** Undefined if that peer cannot do it, as when it has no restic. */
 export async function delegate(
   deps: DelegatorDeps,
   { name, job }: Delegated,

@@ -10,7 +10,6 @@ import { credentialsIn } from '../../../api/backups/target.js';
 import { KUBELET_LABEL } from '../../../api/skein/node-kinds.js';
 import { NODES, SECRETS } from '../../../api/resource.js';
 import type { Clock } from '../../../base/clock.js';
-import { fallBackOn } from '../../../base/expected-errors.js';
 import type { Client } from '../../../client/client.js';
 import type { BackupActions, OpenTarget, Staging, VolumeJob } from '../controllers/actions.js';
 import type { Hook } from '../controllers/hooks.js';
@@ -84,9 +83,7 @@ export class PeerBackups implements BackupActions {
   }
 
   holdInstant(node: string, volumes: readonly string[], signal: AbortSignal) {
-    return this.deps.servers.calls
-      .call(node, 'archives.hold', { volumes }, { signal })
-      .catch(fallBackOn(['ERR_UNSUPPORTED'], []));
+    return this.deps.servers.calls.call(node, 'archives.hold', { volumes }, { signal });
   }
 
   runHook(hook: Hook, signal: AbortSignal): Promise<void> {

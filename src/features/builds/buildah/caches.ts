@@ -73,7 +73,7 @@ export class Cache {
     this.name = `${this.prefix}${limitBytes}.ext4`;
   }
 
-  /** Resolves with whether an earlier build has filled it. */
+  /** Resolves with whether it was filled before. */
   async open(command: Command, nowMs: number): Promise<boolean> {
     const { directory, name, limitBytes } = this;
     await mkdir(this.mountPoint, { recursive: true, mode: 0o700 });

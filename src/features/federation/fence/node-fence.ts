@@ -13,7 +13,7 @@ export function nodeFence(deps: NodeFenceDeps, nodeName: string, dataDir: string
   return new NamespaceFence({
     ...deps,
     permits: (hooks) => new NodePermits({ ...deps, ...hooks }, nodeName),
-    // The guard has its own directory, because the volumes' watcher may belong to an earlier release.
+    // The guard has its own directory and watcher, apart from those of the volumes.
     guard: (containersOf) =>
       new WriterGuard(
         {

@@ -92,6 +92,6 @@ function register<T>(handlers: Map<string, T>, method: string, handler: T): () =
 
 function find<T>(handlers: ReadonlyMap<string, T>, method: string): T {
   const handler = handlers.get(method);
-  if (!handler) throw new ApiError(501, '', `the linked cluster does not serve ${method}: it may be an older release`);
+  if (!handler) throw new ApiError(501, '', `the linked cluster does not serve ${method}`);
   return handler;
 }

@@ -122,7 +122,7 @@ function upgrade(address: string, signal: AbortSignal): Promise<Duplex> {
       resolve(socket);
     });
     call.on('response', ({ statusCode }) => {
-      reject(new ApiError(502, '', `it takes no links (HTTP ${statusCode}): it has none, or is an older release`));
+      reject(new ApiError(502, '', `it takes no links (HTTP ${statusCode})`));
       call.destroy();
     });
     call.on('error', reject).end();

@@ -35,7 +35,7 @@ export interface Difference {
 }
 
 export interface Taken extends Difference {
-  /** In the order of the request. Absent if they were not taken, as by an earlier release. */
+  /** In the order of the request. Absent if the request has none. */
   readonly others?: readonly Difference[] | undefined;
 }
 

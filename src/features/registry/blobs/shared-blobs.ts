@@ -18,7 +18,7 @@ export interface BlobPeers {
 
 /** The number of peers that are queried concurrently. */
 const BATCH = 8;
-/** Peers that are tried for a second copy, in case some are full or of an earlier release. */
+/** Peers that are tried for a second copy, in case some are full. */
 const MAX_COPY_TARGETS = 4;
 
 export class SharedBlobs {

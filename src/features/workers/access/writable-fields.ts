@@ -1,6 +1,7 @@
 /**
  * Everything that a worker may write. A kind, an operation or a field that is not listed is refused, so whatever peers
- * learn to act on later is out of a worker's reach by default. Keep what workers of earlier releases write. Pure.
+ * learn to act on later is out of a worker's reach by default. Workers are upgraded last, so a field
+ * stays listed for one release after they stop writing it. Pure.
  *
  * A trailing `*` stands for any rest of a name, and a leading `-` allows only the field's removal.
  */

@@ -256,8 +256,8 @@ export class PathManager {
     let members = '';
     const meshNews = this.gather(() => {
       const relevant = mesh.peers().map(({ id, liveness, observedHosts, attributes }) => {
-        const { tunnel, podNetwork, version, displaced } = attributes;
-        return [id, liveness === 'dead', observedHosts, tunnel, podNetwork, version, displaced];
+        const { tunnel, displaced } = attributes;
+        return [id, liveness === 'dead', observedHosts, tunnel, displaced];
       });
       const before = members;
       members = JSON.stringify(relevant, (_, value: unknown) => (typeof value === 'bigint' ? String(value) : value));

@@ -1,6 +1,5 @@
 /** What the pod network needs of the agents' mesh, and what an agent announces there about its node. */
 import type { Duplex } from 'node:stream';
-import { lacksCapability } from '../../../api/capabilities.js';
 import type { Cancel } from '../../../base/clock.js';
 import { isPort, parseAddress, type IpAddress } from '../../../base/ip-address.js';
 import { isRecord } from '../../../base/is-record.js';
@@ -43,10 +42,7 @@ export interface Announcement {
   readonly mtu: number;
 }
 
-/**
- * What is known of another node's agent. It is `legacy` for a release that announces no tunnel and for an upstream
- * kubelet, and undefined while nothing has been heard.
- */
+/** What is known of another node's agent: `legacy` for an upstream kubelet, undefined while nothing has been heard. */
 export type Counterpart = Announcement | 'legacy' | 'removed' | undefined;
 
 export const MAX_ADDRESSES = 6;
@@ -69,9 +65,9 @@ export function parseAnnouncement(value: unknown): Announcement | undefined {
   };
 }
 
-/** The attribute `podNetwork` is set before the agent connects, `tunnel` only once its node runs. */
+/** The attribute `tunnel` is set once the agent's node runs. */
 export function counterpartOf({ attributes }: MeshMember): Counterpart {
-  return lacksCapability(attributes, 'encryptedPaths') ? 'legacy' : parseAnnouncement(attributes['tunnel']);
+  return parseAnnouncement(attributes['tunnel']);
 }
 
 /** The member that represents each node name: a live one is preferred to a dead one. */

@@ -50,7 +50,7 @@ export function obstacleOf(
   name: string,
   side: Pick<Announcement, 'probeKey' | 'publicKey'> | 'legacy',
 ): string | undefined {
-  if (side === 'legacy') return `${name} runs an earlier release or an upstream kubelet, which cannot encrypt`;
+  if (side === 'legacy') return `${name} runs an upstream kubelet, which cannot encrypt`;
   if (!side.probeKey) return `the kernel of ${name} cannot route probes (it needs Linux 4.17 with policy routing)`;
   return side.publicKey ? undefined : lackOfWireguard(name);
 }

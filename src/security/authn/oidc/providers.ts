@@ -55,7 +55,7 @@ export class Providers {
   constructor(private readonly deps: ProvidersDeps) {}
 
   /**
-   * Admission refuses what is invalid, but an older release or a restore can store it. Then the last valid
+   * Admission refuses what is invalid, but a stored object, such as a restored one, may be so. Then the last valid
    * configuration stays.
    */
   configure({ data = {} }: ConfigMap): void {

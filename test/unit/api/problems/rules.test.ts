@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { FAULTS_UNKNOWN_TO_PREVIOUS } from '../../../../src/api/previous-release.js';
 import { salvageNote } from '../../../../src/api/skein/salvage.js';
 import { answerProblems } from '../../../../src/admin/problems-endpoint.js';
 import { peerProblems } from '../../../../src/api/problems/peer.js';
@@ -80,14 +81,7 @@ describe('the list of problems', () => {
     assert.doesNotMatch(notice(1, 'a;b', up).remedy, /kubectl/);
   });
 
-  it('leaves out the faults that a node cannot withdraw after a rollback', () => {
-    const rules = (version: string) =>
-      found({ nodes: [node('a', version, 'DNSUnavailable', 'NetworkPolicyUnenforced')] }).map(({ rule }) => rule);
-    assert.deepEqual(rules(NEW), ['NodeDNSUnavailable', 'NodeNetworkPolicyUnenforced']);
-    assert.deepEqual(rules(OLD), ['NodeNetworkPolicyUnenforced']);
-  });
-
-  it('explains a pressure by its shortage, unless an earlier release has left that behind', () => {
+  it('explains a pressure by its shortage', () => {
     const problems = (lastHeartbeatTime: string) => {
       const conditions = [
         { type: 'Ready', status: 'True', lastHeartbeatTime: 'now' },
@@ -99,7 +93,22 @@ describe('the list of problems', () => {
       return found({ nodes }).map(({ rule, cause }) => `${rule}: ${cause}`);
     };
     assert.deepEqual(problems('now'), ['NodeDiskPressure: Pod a/b', 'NodeShortOfCPU: Pod a/c']);
-    assert.deepEqual(problems('earlier'), ['NodeDiskPressure: kubelet has disk pressure']);
+  });
+
+  it('leaves out a fault that a node does not know after a rollback', () => {
+    const rules = (lastHeartbeatTime: string) => {
+      const conditions = [
+        { type: 'Ready', status: 'True', lastHeartbeatTime: 'now' },
+        ...FAULTS_UNKNOWN_TO_PREVIOUS.map((fault) => ({
+          type: `skein.dev/${fault}`,
+          status: 'True',
+          lastHeartbeatTime,
+        })),
+      ];
+      return found({ nodes: [{ metadata: { name: 'a' }, status: { conditions } }] }).map(({ rule }) => rule);
+    };
+    assert.deepEqual(rules('now').toSorted(), FAULTS_UNKNOWN_TO_PREVIOUS.map((fault) => `Node${fault}`).toSorted());
+    assert.deepEqual(rules('earlier'), []);
   });
 
   it('asks for a confirmation after a salvage', () => {

@@ -50,7 +50,7 @@ describe('the report of all paths', () => {
       { node: 'b', paths: [path('a', { reason: 'x [2J' })] },
       { node: 'frozen', paths: [], problem: 'its agent did not answer in time' },
       { node: 'gone', paths: [], problem: 'its agent is unreachable' },
-      { node: 'old', paths: [], problem: 'it has no pod network yet, or runs an older release' },
+      { node: 'old', paths: [], problem: 'it has no pod network yet' },
     ]);
   });
 

@@ -5,13 +5,10 @@ import type { KubeObject } from '../../../../src/api/object.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { describeReboots } from '../../../../src/cli/commands/reboot.js';
-import { NodeCallError } from '../../../../src/client/node-calls/calls.js';
 import { readRound, rebootExecutor } from '../../../../src/features/reboots/record.js';
 import { cancelReboots, rebootStatus, requestReboots } from '../../../../src/features/reboots/requests.js';
 import type { RoundDeps } from '../../../../src/features/reboots/round-store.js';
 import { node } from './states.js';
-
-const TOO_OLD = new NodeCallError(404, 'no such method', 'ERR_UNSUPPORTED');
 
 /** The peers a (the sequencer), b and the witness w, the workers x and y, and a node with an upstream kubelet. */
 function world(answers: Record<string, Error | object> = {}) {
@@ -54,9 +51,9 @@ describe('a request for reboots', () => {
   });
 
   it('is refused for a named machine that cannot be rebooted', async () => {
-    const { request, round } = world({ x: TOO_OLD, b: { refusal: 'it is no service' } });
+    const { request, round } = world({ x: new Error('timed out'), b: { refusal: 'it is no service' } });
     for (const [name, why] of Object.entries({
-      x: /earlier release/,
+      x: /does not answer \(timed out\)/,
       b: /no service/,
       y: /not ready/,
       w: /witness/,
@@ -64,10 +61,6 @@ describe('a request for reboots', () => {
     }))
       await assert.rejects(request({ nodes: ['a', name] }), why);
     assert.equal(round(), undefined);
-  });
-
-  it('is refused while any peer is of an earlier release', async () => {
-    await assert.rejects(world({ b: TOO_OLD }).request({ nodes: ['x'] }), /b runs an earlier release/);
   });
 
   it('never means all nodes by mistake', async () => {

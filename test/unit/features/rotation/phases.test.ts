@@ -134,10 +134,10 @@ describe('the phases of a key rotation', () => {
     );
   });
 
-  it('do not begin with a peer that is down, has an older release, or was not confirmed', () => {
+  it('do not begin with a peer that is down, has not reported its keys, or was not confirmed', () => {
     const withB = (more: Partial<PeerState>) => NAMES.map((name) => peer(name, name === 'b' ? more : {}));
     assert.match(reasonOf(begin({ peers: NAMES }, withB({ alive: false }))), /^b cannot be reached/);
-    assert.match(reasonOf(begin({ peers: NAMES }, withB({ report: undefined }))), /release on b cannot rotate/);
+    assert.match(reasonOf(begin({ peers: NAMES }, withB({ report: undefined }))), /^b has not reported its keys/);
     assert.match(reasonOf(begin({ peers: ['a', 'c', 'w'] })), /registered peers have changed/);
     assert.match(reasonOf(begin({ peers: ['a', 'c', 'w'], without: ['b'] })), /^b is running/);
     assert.match(reasonOf(begin({ peers: NAMES, without: ['typo'] })), /"typo" is neither/);

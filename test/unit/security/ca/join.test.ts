@@ -25,7 +25,8 @@ import {
 } from '../../../../src/security/ca/identity-store.js';
 import { join, joinAsWitness } from '../../../../src/security/ca/join-client.js';
 import { CA_PATH, JOIN_PATH, WITNESS_PATH } from '../../../../src/security/ca/join-protocol.js';
-import { handleJoin, issueMembership, type JoinServerDeps } from '../../../../src/security/ca/join-server.js';
+import { handleJoin, type JoinServerDeps } from '../../../../src/security/ca/join-server.js';
+import { signMembership } from '../../../../src/security/ca/membership-record.js';
 import { peerIn } from '../../../../src/security/ca/peer-uri.js';
 import { certificateHash, isSignedBy, renewalDue } from '../../../../src/security/ca/pem.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
@@ -322,7 +323,10 @@ describe('joining a cluster', () => {
     };
     assert.equal(judge(founder, 'peer-alpha', hello), 'ok');
     assert.match(judge(founder, 'peer-beta', hello), /another peer/);
-    const membership = issueMembership(serverDeps.ca, founder.clusterId, founder, Date.now() - 11 * 365 * 86_400_000);
+    // A stored record may have times, which do not count.
+    const { clusterId, nodeName, peerId } = founder;
+    const dated = { clusterId, nodeName, peerId, notBeforeMs: 0, notAfterMs: 1 };
+    const membership = signMembership(serverDeps.ca.keyPem, dated);
     assert.equal(judge(founder, 'peer-alpha', membershipHello({ ...founder, membership }, [])), 'ok');
     assert.match(judge(founder, 'peer-alpha', Buffer.from('{')), /cannot be read/);
     const stranger = await foundCluster(deps, founderKeys, { ...network, addresses: [] });

@@ -20,7 +20,7 @@ const SETTINGS = { namespace: 'kube-system', name: 'skein-gateway' };
 function isUnchanged({ metadata, spec }: CustomResourceDefinition): boolean {
   const written = metadata.annotations?.[CONTENT_HASH];
   if (written !== undefined) return written === contentHash(spec.versions);
-  // Earlier releases recorded no content. Their schemas have no description, and upstream's do.
+  // Without a recorded hash the descriptions decide: skein's schemas have none, and upstream's do.
   return spec.versions.every(({ schema }) => schema?.openAPIV3Schema?.description === undefined);
 }
 

@@ -446,12 +446,12 @@ describe('backups of what is not on btrfs', () => {
     });
 
     it('read the backup first where nothing can be staged, and mark the old volume for the trash', async () => {
-      room = new BackupError('not found', 'ERR_UNSUPPORTED');
+      room = new Error('the pool does not answer');
       const [old] = uids();
       await endPod();
-      const status = await restore({ claim: 'data' }, true);
+      const status = await restore({ claim: 'data' }, true, true);
       assert.deepEqual([done[0], all(PERSISTENTVOLUMES)[0].metadata.annotations[REPLACED]], ['verify', old]);
-      assert.match(status().warnings.join(), /node a has an earlier release/);
+      assert.match(status().warnings.join(), /the room on node a is not known/);
     });
 
     it("let the scheduler place a claim whose pod cannot run at today's data, or whose pool has failed", async () => {

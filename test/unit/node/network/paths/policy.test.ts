@@ -88,8 +88,7 @@ describe('the paths that two nodes may use', () => {
 describe('what an agent announces', () => {
   const member = { id: 'b', name: 'b', witness: false, liveness: 'alive', observedHosts: [] } as const;
 
-  it('tells an earlier release from an agent whose node is still starting', () => {
-    assert.equal(counterpartOf({ ...member, attributes: { version: 'v1' } }), 'legacy');
+  it('is unknown while its node is still starting', () => {
     assert.equal(counterpartOf({ ...member, attributes: { version: 'v2', podNetwork: 'auto' } }), undefined);
     assert.equal(counterpartOf({ ...member, attributes: {} }), undefined);
   });
