@@ -1,4 +1,5 @@
 /** The second table of `skein volume list`: what takes the room in the pool of each node. */
+import { validate } from 'zod/mini';
 import { isForbidden, isNotFound } from '../api/errors.js';
 import { NODE_METHODS } from '../api/node-calls/methods.js';
 import type { Stored } from '../api/object.js';
@@ -33,7 +34,7 @@ export async function poolsOf(
     try {
       const path = `/api/v1/nodes/${encodeURIComponent(node)}/proxy${POOL_USE_PATH}`;
       const answer = await connection.json<unknown>({ path, timeoutMs: TIMEOUT_MS });
-      if (!NODE_METHODS['pool.use'].result.json(answer)) throw new CliError('its answer is invalid');
+      if (!validate(NODE_METHODS['pool.use'].result.json, answer)) throw new CliError('its answer is invalid');
       if (answer.pool) pools.push({ ...answer.pool, node });
     } catch (error) {
       if (!isForbidden(error) && !isNotFound(error))

@@ -1,10 +1,11 @@
 /** The rows of `methods.ts` for data that leaves the cluster or returns: archives, backups and linked clusters. */
+import * as z from 'zod/mini';
 import { OUTDATED_COPY_HEADER } from '../backups/volume-sources.js';
 import type { NodeMethod } from './method.js';
-import { anything, flag, listOf, matching, number, optional, record, text } from './shapes.js';
+import { flag, matching, number, optionalFlag, optionalText, text, texts } from './fields.js';
 import { byteCount, BYTES, claim, MIB, MINUTE, name, ON_POOL, SECOND, TAR, USUAL } from './shared-terms.js';
 
-const difference = { id: text, base: optional(text) };
+const difference = { id: text, base: optionalText };
 
 const ARCHIVE = {
   callers: 'peers',
@@ -13,12 +14,12 @@ const ARCHIVE = {
   deadline: { silenceMs: 20 * MINUTE, waitsFor: 'pool' },
   ownConnection: true,
 } as const;
-const STAGED = { name: matching(/^staged-[a-z0-9-]{1,100}$/), path: optional(text) };
+const STAGED = { name: matching(/^staged-[a-z0-9-]{1,100}$/), path: optionalText };
 const STAGING = { ...ARCHIVE, body: 'json', parameters: STAGED, maxBytes: 65_536 } as const;
 const LINKED = {
   callers: 'peers',
   body: 'framed',
-  result: { json: anything },
+  result: { json: z.unknown() },
   maxBytes: MIB,
   deadline: ON_POOL,
 } as const;
@@ -28,9 +29,9 @@ export const BACKUP_METHODS = {
   'archives.hold': {
     ...ARCHIVE,
     route: 'POST /skein/v1/volume-archives',
-    parameters: { volumes: listOf(name) },
+    parameters: { volumes: z.array(name) },
     body: 'json',
-    result: { json: listOf(record({ volume: name, alias: name })) },
+    result: { json: z.array(z.object({ volume: name, alias: name })) },
     maxBytes: 32_768,
     deadline: ON_POOL,
   },
@@ -38,7 +39,7 @@ export const BACKUP_METHODS = {
   'archives.save': {
     ...ARCHIVE,
     route: 'GET /skein/v1/volume-archives/{volume}',
-    parameters: { volume: name, orOutdated: optional(text) },
+    parameters: { volume: name, orOutdated: optionalText },
     headers: { orOutdated: OUTDATED_COPY_HEADER },
     result: { stream: TAR, headers: { warning: 'warning' } },
   },
@@ -46,7 +47,7 @@ export const BACKUP_METHODS = {
   'archives.load': {
     ...ARCHIVE,
     route: 'PUT /skein/v1/volume-archives/{volume}',
-    parameters: { volume: name, archiveBytes: byteCount, volumeBytes: byteCount, isDirectory: optional(text) },
+    parameters: { volume: name, archiveBytes: byteCount, volumeBytes: byteCount, isDirectory: optionalText },
     headers: { archiveBytes: 'skein-archive-bytes', volumeBytes: 'skein-volume-bytes', isDirectory: 'skein-directory' },
     body: 'data',
     result: { status: 204, headers: { warning: 'warning' } },
@@ -66,7 +67,7 @@ export const BACKUP_METHODS = {
     route: 'POST /skein/v1/path-archives/load',
     parameters: { path: text, replace: flag, archiveBytes: number },
     body: 'framed',
-    result: { json: listOf(text) },
+    result: { json: texts },
     maxBytes: 32_768,
   },
 
@@ -75,26 +76,26 @@ export const BACKUP_METHODS = {
   'staging.room': {
     ...STAGING,
     route: 'POST /skein/v1/staging/room',
-    parameters: { bytes: number, isDirectory: flag, old: listOf(name) },
+    parameters: { bytes: number, isDirectory: flag, old: z.array(name) },
     result: {
-      json: record({ roomBytes: number, safeBytes: number, oldBytes: number, trashBytes: number, keepsOld: flag }),
+      json: z.object({ roomBytes: number, safeBytes: number, oldBytes: number, trashBytes: number, keepsOld: flag }),
     },
   },
   /** Stages the files of a tar archive. Returns notes on how they differ from it. */
   'staging.unpack': {
     ...STAGING,
     route: 'POST /skein/v1/staging/unpack',
-    parameters: { ...STAGED, archiveBytes: number, volumeBytes: optional(number), isDirectory: optional(flag) },
+    parameters: { ...STAGED, archiveBytes: number, volumeBytes: z.optional(number), isDirectory: optionalFlag },
     body: 'framed',
-    result: { json: listOf(text) },
+    result: { json: texts },
   },
   'staging.has': { ...STAGING, route: 'POST /skein/v1/staging/has', result: { json: flag } },
   /** Puts staged data in the place of the directory, or of the volume for which a claim waits. */
   'staging.swap': {
     ...STAGING,
     route: 'POST /skein/v1/staging/swap',
-    parameters: { ...STAGED, volume: optional(name) },
-    result: { json: record({ isDone: flag, notes: listOf(text) }) },
+    parameters: { ...STAGED, volume: z.optional(name) },
+    result: { json: z.object({ isDone: flag, notes: texts }) },
   },
   'staging.discard': { ...STAGING, route: 'POST /skein/v1/staging/discard', result: { status: 204 } },
 
@@ -102,9 +103,9 @@ export const BACKUP_METHODS = {
   'backups.save': {
     callers: 'peers',
     route: 'POST /skein/v1/volume-backups',
-    parameters: { ...claim, id: text, schedule: text, volume: name, orOutdated: optional(flag) },
+    parameters: { ...claim, id: text, schedule: text, volume: name, orOutdated: optionalFlag },
     body: 'json',
-    result: { json: record({ part: anything, error: optional(text), unable: optional(flag) }) },
+    result: { json: z.object({ part: z.optional(z.unknown()), error: optionalText, unable: optionalFlag }) },
     maxBytes: 8_192,
     deadline: { ...USUAL, heartbeatMs: 15 * SECOND },
     ownConnection: true,
@@ -124,7 +125,7 @@ export const BACKUP_METHODS = {
     ...LINKED,
     route: 'POST /skein/v1/linked-volumes/list',
     parameters: claim,
-    result: { json: listOf(record({ id: text, ageMs: number })) },
+    result: { json: z.array(z.object({ id: text, ageMs: number })) },
   },
   'linkedVolumes.take': {
     ...LINKED,
@@ -133,11 +134,11 @@ export const BACKUP_METHODS = {
       ...claim,
       volume: text,
       id: text,
-      have: listOf(text),
+      have: texts,
       isFinal: flag,
-      others: optional(listOf(record({ claim: text, volume: text, have: listOf(text) }))),
+      others: z.optional(z.array(z.object({ claim: text, volume: text, have: texts }))),
     },
-    result: { json: record({ ...difference, others: optional(listOf(record(difference))) }) },
+    result: { json: z.object({ ...difference, others: z.optional(z.array(z.object(difference))) }) },
   },
   'linkedVolumes.send': {
     ...LINKED,
@@ -148,12 +149,12 @@ export const BACKUP_METHODS = {
   'linkedVolumes.receive': {
     ...LINKED,
     route: 'POST /skein/v1/linked-volumes/receive',
-    parameters: { ...claim, ...difference, ageMs: number, bytes: number, isStaged: optional(flag) },
+    parameters: { ...claim, ...difference, ageMs: number, bytes: number, isStaged: optionalFlag },
   },
   'linkedVolumes.confirm': {
     ...LINKED,
     route: 'POST /skein/v1/linked-volumes/confirm',
-    parameters: { ...claim, id: text, ageMs: number, others: optional(listOf(record({ claim: text, id: text }))) },
+    parameters: { ...claim, id: text, ageMs: number, others: z.optional(z.array(z.object({ claim: text, id: text }))) },
   },
   'linkedVolumes.restore': {
     ...LINKED,
@@ -163,12 +164,12 @@ export const BACKUP_METHODS = {
   'linkedVolumes.retain': {
     ...LINKED,
     route: 'POST /skein/v1/linked-volumes/retain',
-    parameters: { namespace: text, claims: listOf(text) },
+    parameters: { namespace: text, claims: texts },
   },
   /** Pulls an image for a standby namespace. The secrets are `.dockerconfigjson` texts. */
   'linkedImages.pull': {
     ...LINKED,
     route: 'POST /skein/v1/linked-images/pull',
-    parameters: { namespace: text, reference: text, pullSecrets: listOf(text) },
+    parameters: { namespace: text, reference: text, pullSecrets: texts },
   },
 } as const satisfies Record<string, NodeMethod>;

@@ -1,6 +1,7 @@
 /** What a row of the table in `methods.ts` declares. */
+import type { ZodMiniType } from 'zod/mini';
 import type { WorkerName } from '../workers/nodes.js';
-import type { Fields, Shape } from './shapes.js';
+import type { Fields } from './fields.js';
 
 /** The API group of {@link WorkerRight}. No objects of this group are served. */
 export const TRANSFER_GROUP = 'transfer.skein.dev';
@@ -46,7 +47,7 @@ export interface NodeMethod {
   readonly result: {
     /** Defaults to 200. */
     readonly status?: number;
-    readonly json?: Shape<unknown>;
+    readonly json?: ZodMiniType;
     /** The media type of a streamed result, which is its field `content`. */
     readonly stream?: string;
     /** The fields of the result that travel in headers, with the name of each header. */

@@ -6,19 +6,20 @@
  * part of a name before the dot is the capability that the called node needs. A node without it answers 404, which the
  * client reports as `ERR_UNSUPPORTED`.
  */
+import * as z from 'zod/mini';
 import { POOL_USE_PATH } from '../storage/pool-use.js';
 import { TRASH_PATH } from '../storage/trash.js';
 import { ROLE_PATH } from '../workers/protocol.js';
 import { BACKUP_METHODS } from './backup-methods.js';
 import type { NodeMethod } from './method.js';
-import { anything, flag, listOf, matching, number, optional, record, text } from './shapes.js';
+import { flag, matching, number, optionalText, text, texts } from './fields.js';
 import { byteCount, BYTES, claim, MINUTE, name, ON_POOL, SECOND, TAR, USUAL } from './shared-terms.js';
 import { VOLUME_METHODS } from './volume-methods.js';
 
 const READS_IMAGE = { verb: 'get', resource: 'images', object: 'ref' } as const;
 const BLOB = { callers: 'peers', parameters: { digest: text } } as const;
 const REBOOT_DEADLINE = { answerMs: 5 * SECOND, silenceMs: 5 * SECOND };
-const TRASH = { callers: 'peers', result: { json: anything }, errors: 'Status', deadline: ON_POOL } as const;
+const TRASH = { callers: 'peers', result: { json: z.unknown() }, errors: 'Status', deadline: ON_POOL } as const;
 const WORKER = { ...TRASH, callers: 'administrators', deadline: { ...USUAL, waitsFor: 'data-directory' } } as const;
 const POOL_PARTS = {
   volumes: number,
@@ -45,9 +46,9 @@ export const NODE_METHODS = {
   'images.status': {
     callers: READS_IMAGE,
     route: 'GET /skein/images?ref&platform',
-    parameters: { ref: text, platform: optional(text) },
+    parameters: { ref: text, platform: optionalText },
     result: {
-      json: record({ id: text, sizeBytes: number, allowed: optional(listOf(text)), digests: optional(listOf(text)) }),
+      json: z.object({ id: text, sizeBytes: number, allowed: z.optional(texts), digests: z.optional(texts) }),
     },
     deadline: { answerMs: 10 * SECOND, silenceMs: MINUTE },
   },
@@ -85,7 +86,7 @@ export const NODE_METHODS = {
   'policy.announce': {
     callers: { verb: 'create', resource: 'announcements' },
     route: 'POST /skein/policy/pods',
-    parameters: { pod: record({ namespace: text, name: text, uid: text }), addresses: listOf(text) },
+    parameters: { pod: z.object({ namespace: text, name: text, uid: text }), addresses: texts },
     body: 'json',
     result: { status: 204 },
     maxBytes: 4_096,
@@ -135,15 +136,15 @@ export const NODE_METHODS = {
     route: 'GET /skein/v1/reboot',
     parameters: {},
     result: {
-      json: record({
+      json: z.object({
         boot: name,
         nowMs: number,
         /** Why the agent must not reboot its machine. */
-        refusal: optional(text),
+        refusal: optionalText,
         /** The last round for which this agent has run the command. */
-        attempt: optional(record({ round: text, failure: optional(text) })),
+        attempt: z.optional(z.object({ round: text, failure: optionalText })),
         /** Present while the machine needs a reboot and its window is open. */
-        due: optional(record({ allowDowntime: flag })),
+        due: z.optional(z.object({ allowDowntime: flag })),
       }),
     },
     deadline: REBOOT_DEADLINE,
@@ -154,7 +155,7 @@ export const NODE_METHODS = {
     route: 'POST /skein/v1/reboot',
     parameters: { boot: name, round: name, answeredMs: number },
     body: 'json',
-    result: { json: anything },
+    result: { json: z.unknown() },
     deadline: REBOOT_DEADLINE,
   },
 
@@ -164,7 +165,7 @@ export const NODE_METHODS = {
     ...TRASH,
     route: `GET ${POOL_USE_PATH}`,
     parameters: {},
-    result: { json: record({ pool: optional(record({ ...POOL_PARTS, used: number, free: number })) }) },
+    result: { json: z.object({ pool: z.optional(z.object({ ...POOL_PARTS, used: number, free: number })) }) },
   },
   'trash.list': { ...TRASH, route: `GET ${TRASH_PATH}`, parameters: {} },
   /** Makes an entry the volume of a claim that waits for it on this node. */
@@ -180,7 +181,7 @@ export const NODE_METHODS = {
     callers: 'peers',
     route: 'POST /skein/v1/builds?namespace&pod&rights',
     // The caller's `BuildRights` as JSON. Without them, it has the least.
-    parameters: { namespace: name, pod: name, rights: optional(text) },
+    parameters: { namespace: name, pod: name, rights: optionalText },
     body: 'data',
     result: { stream: BYTES },
     // The engine writes the whole image to disk before it sends the first byte of it.
@@ -192,12 +193,12 @@ export const NODE_METHODS = {
     callers: 'peers',
     route: 'GET /podLogs?namespace&labelSelector&container&sinceTime&tailLines&follow',
     parameters: {
-      namespace: optional(text),
-      labelSelector: optional(text),
-      container: optional(text),
-      sinceTime: optional(text),
-      tailLines: optional(text),
-      follow: optional(text),
+      namespace: optionalText,
+      labelSelector: optionalText,
+      container: optionalText,
+      sinceTime: optionalText,
+      tailLines: optionalText,
+      follow: optionalText,
     },
     result: { stream: 'text/plain; charset=utf-8' },
     deadline: USUAL,
@@ -208,7 +209,7 @@ export const NODE_METHODS = {
   'worker.upgrade': {
     ...WORKER,
     route: 'POST /skein/v1/upgrade?sha256&from',
-    parameters: { sha256: text, from: optional(text) },
+    parameters: { sha256: text, from: optionalText },
     body: 'data',
   },
   /** The data is a join token for a peer. */

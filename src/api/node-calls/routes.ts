@@ -2,6 +2,7 @@
  * Converts between calls of node methods and HTTP request lines, and determines the right that a worker needs for a
  * call. Pure.
  */
+import { validate } from 'zod/mini';
 import { TRANSFER_GROUP, type NodeMethod } from './method.js';
 import { NODE_METHODS, type MethodName } from './methods.js';
 
@@ -62,7 +63,9 @@ export function workerRightFor(verb: string | undefined, target: string | undefi
   const match = methodsAt(target).find((one) => one.verb === verb);
   if (!match) return undefined;
   const { callers, parameters } = methodNamed(match.name);
-  const isValid = Object.entries(match.values).every(([key, value]) => parameters[key]?.(value));
+  const isValid = Object.entries(match.values).every(
+    ([key, value]) => parameters[key] && validate(parameters[key], value),
+  );
   if (typeof callers === 'string' || !isValid) return undefined;
   const name = callers.object === undefined ? '' : String(match.values[callers.object]);
   return { verb: callers.verb, group: TRANSFER_GROUP, resource: callers.resource, name };

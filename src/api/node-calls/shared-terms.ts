@@ -1,5 +1,6 @@
 /** The deadlines, media types and parameters that several parts of the table of methods use. */
-import { matching, optional, text } from './shapes.js';
+import * as z from 'zod/mini';
+import { matching, text } from './fields.js';
 
 export const SECOND = 1_000;
 export const MINUTE = 60 * SECOND;
@@ -10,5 +11,5 @@ export const BYTES = 'application/octet-stream';
 export const TAR = 'application/x-tar';
 
 export const name = matching(/^[\w.-]{1,253}$/);
-export const byteCount = optional(matching(/^\d{1,15}$/));
+export const byteCount = z.optional(matching(/^\d{1,15}$/));
 export const claim = { namespace: text, claim: text };

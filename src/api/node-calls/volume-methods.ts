@@ -1,13 +1,14 @@
 /** The rows of `methods.ts` for live volumes: their copies, their points and NFS. */
+import * as z from 'zod/mini';
 import type { NodeMethod } from './method.js';
-import { flag, listOf, matching, number, optional, record, text } from './shapes.js';
+import { flag, matching, number, optionalFlag, text, texts } from './fields.js';
 import { BYTES, MIB, name, ON_POOL, USUAL } from './shared-terms.js';
 
 const snapshot = { volume: name, number: matching(/^\d{1,15}\.\d{1,15}$/) };
 
 const POINTS = { callers: 'peers', body: 'json', maxBytes: MIB, deadline: ON_POOL } as const;
 const pointVersion = matching(/^[a-z0-9]{0,12}$/);
-const point = record({ volume: name, atMs: number, cause: text, version: text, bytes: optional(number) });
+const point = z.object({ volume: name, atMs: number, cause: text, version: text, bytes: z.optional(number) });
 
 const COPY = { deadline: ON_POOL, errors: { ERR_VOLUME_REFUSED: 409, ERR_POOL_FULL: 507 } } as const;
 const READS_VOLUME = { verb: 'get', resource: 'volumes', object: 'volume' } as const;
@@ -26,7 +27,7 @@ export const VOLUME_METHODS = {
     callers: READS_VOLUME,
     route: 'GET /skein/v1/volume-proofs/{volume}',
     parameters: { volume: name },
-    result: { json: listOf(record({ volume: name, version: text })) },
+    result: { json: z.array(z.object({ volume: name, version: text })) },
     keepsConnection: true,
     maxBytes: MIB,
   },
@@ -36,7 +37,7 @@ export const VOLUME_METHODS = {
     callers: READS_VOLUME,
     route: 'GET /skein/v1/volumes/{volume}',
     parameters: { volume: name },
-    result: { json: listOf(text) },
+    result: { json: texts },
   },
   'volumes.read': {
     ...COPY,
@@ -58,7 +59,7 @@ export const VOLUME_METHODS = {
     ...COPY,
     callers: { verb: 'update', resource: 'volumes', object: 'volume' },
     route: 'PUT /skein/v1/volumes/{volume}/{number}',
-    parameters: { ...snapshot, set: optional(matching(/^[\w.,@-]{1,10000}$/)) },
+    parameters: { ...snapshot, set: z.optional(matching(/^[\w.,@-]{1,10000}$/)) },
     headers: { set: 'skein-snapshot-set' },
     body: 'data',
     result: { status: 204 },
@@ -70,13 +71,13 @@ export const VOLUME_METHODS = {
     ...COPY,
     ...POINTS,
     route: 'POST /skein/v1/points/list',
-    parameters: { volumes: listOf(name), withSizes: flag, copies: optional(listOf(name)) },
+    parameters: { volumes: z.array(name), withSizes: flag, copies: z.optional(z.array(name)) },
     result: {
-      json: record({
-        points: listOf(point),
-        refusals: listOf(record({ volume: name, why: text })),
+      json: z.object({
+        points: z.array(point),
+        refusals: z.array(z.object({ volume: name, why: text })),
         isShort: flag,
-        unscheduled: optional(listOf(name)),
+        unscheduled: z.optional(z.array(name)),
       }),
     },
   },
@@ -85,8 +86,8 @@ export const VOLUME_METHODS = {
     ...COPY,
     ...POINTS,
     route: 'POST /skein/v1/points/take',
-    parameters: { volumes: listOf(name), atMs: number, cause: matching(/^(update|manual)$/), version: pointVersion },
-    result: { json: listOf(name) },
+    parameters: { volumes: z.array(name), atMs: number, cause: matching(/^(update|manual)$/), version: pointVersion },
+    result: { json: z.array(name) },
   },
   /** `atMs` names the point that today's data becomes. Returns the volumes whose copies still have today's data. */
   'points.rewind': {
@@ -94,18 +95,18 @@ export const VOLUME_METHODS = {
     ...POINTS,
     route: 'POST /skein/v1/points/rewind',
     parameters: {
-      targets: listOf(record({ volume: name, toMs: number, orCopy: optional(flag) })),
+      targets: z.array(z.object({ volume: name, toMs: number, orCopy: optionalFlag })),
       atMs: number,
       version: pointVersion,
     },
-    result: { json: listOf(name) },
+    result: { json: z.array(name) },
   },
   /** Makes the volume `as` from a point. A claim waits for it on this node. */
   'points.copy': {
     ...COPY,
     ...POINTS,
     route: 'POST /skein/v1/points/copy',
-    parameters: { volume: name, toMs: number, orCopy: optional(flag), as: name, bytes: number },
+    parameters: { volume: name, toMs: number, orCopy: optionalFlag, as: name, bytes: number },
     result: { status: 204 },
   },
   /** Lists the volumes whose files services may have changed since their point of that time. */
@@ -113,14 +114,14 @@ export const VOLUME_METHODS = {
     ...COPY,
     ...POINTS,
     route: 'POST /skein/v1/points/changed',
-    parameters: { volumes: listOf(name), atMs: number },
-    result: { json: listOf(name) },
+    parameters: { volumes: z.array(name), atMs: number },
+    result: { json: z.array(name) },
   },
   'points.drop': {
     ...COPY,
     ...POINTS,
     route: 'POST /skein/v1/points/drop',
-    parameters: { volumes: listOf(name) },
+    parameters: { volumes: z.array(name) },
     result: { status: 204 },
   },
   /** Lists the names of the points that the node has of a volume. */
@@ -129,7 +130,7 @@ export const VOLUME_METHODS = {
     callers: READS_VOLUME,
     route: 'GET /skein/v1/volume-points/{volume}',
     parameters: { volume: name },
-    result: { json: listOf(text) },
+    result: { json: texts },
   },
   /** The data is the difference from a snapshot of the volume that the node has. */
   'points.receive': {

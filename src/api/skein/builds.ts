@@ -2,8 +2,9 @@
  * A build on a node (ADR 82). The request's body is one line with the options as JSON, and then the context as a tar
  * archive. The answer is lines of JSON; after `isBuilt` comes the image, as `docker save` writes it.
  */
+import * as z from 'zod/mini';
 import { bytesText } from '../../base/bytes-text.js';
-import { flag, listOf, number, optional, record, text, type Shape, type ValuesOf } from '../node-calls/shapes.js';
+import { flag, number, optionalText, text, texts, type ValuesOf } from '../node-calls/fields.js';
 
 /** Followed by the node's name. `?namespace=&pod=` name the running pod whose network and cgroup the build gets. */
 export const BUILDS_PREFIX = '/skein/v1/builds/';
@@ -35,22 +36,23 @@ export interface BuildRights {
   readonly limits?: BuildLimits | undefined;
 }
 
-const isLimits = record({ memoryBytes: number, diskBytes: number, timeoutMs: number });
-const isRights = record({ mayUseClassic: flag, limits: optional(isLimits) });
+const limitsSchema = z.object({ memoryBytes: number, diskBytes: number, timeoutMs: number });
+const rightsSchema = z.object({ mayUseClassic: flag, limits: z.optional(limitsSchema) });
 
-function parsed<T>(json: string | undefined, isValid: Shape<T>): T | undefined {
+function parsed<T>(json: string | undefined, schema: z.ZodMiniType<T, T>): T | undefined {
   try {
     const value: unknown = JSON.parse(json ?? '');
-    return isValid(value) ? value : undefined;
+    return z.validate(schema, value) ? value : undefined;
   } catch {
     return undefined;
   }
 }
 
-export const buildLimitsIn = (json: string | undefined): BuildLimits => parsed(json, isLimits) ?? DEFAULT_BUILD_LIMITS;
+export const buildLimitsIn = (json: string | undefined): BuildLimits =>
+  parsed(json, limitsSchema) ?? DEFAULT_BUILD_LIMITS;
 
 export const buildRightsIn = (json: string | undefined): BuildRights =>
-  parsed(json, isRights) ?? { mayUseClassic: false, limits: DEFAULT_BUILD_LIMITS };
+  parsed(json, rightsSchema) ?? { mayUseClassic: false, limits: DEFAULT_BUILD_LIMITS };
 
 /** Why a build with the `wanted` limits is refused, if it is. */
 export function excessOf(wanted: BuildLimits, { limits }: BuildRights): string | undefined {
@@ -65,33 +67,34 @@ export function excessOf(wanted: BuildLimits, { limits }: BuildRights): string |
   return `--build-${flagName} may be at most ${most}; an administrator raises that with skein access grant --replace --build-${flagName}`;
 }
 
-const pairs = listOf(record({ name: text, value: text }));
+const pairs = z.array(z.object({ name: text, value: text }));
 const OPTIONS = {
   args: pairs,
   labels: pairs,
-  target: optional(text),
-  platform: optional(text),
+  target: optionalText,
+  platform: optionalText,
   noCache: flag,
   pull: flag,
   isOffline: flag,
   /** The values are in Base64. */
-  secrets: optional(pairs),
+  secrets: z.optional(pairs),
   /** The value is empty for a directory. */
-  contexts: optional(pairs),
+  contexts: z.optional(pairs),
   /** Each is `NAME:ADDRESS`. */
-  hosts: optional(listOf(text)),
+  hosts: z.optional(texts),
 };
 const REQUEST = {
   ...OPTIONS,
   diskBytes: number,
   timeoutMs: number,
   /** The diff IDs of layers that the node may leave out of the image. */
-  knownLayers: optional(listOf(text)),
+  knownLayers: z.optional(texts),
 };
 
 export type BuildOptions = ValuesOf<typeof OPTIONS>;
 export type BuildRequest = ValuesOf<typeof REQUEST>;
-export const isBuildRequest = record(REQUEST);
+const requestSchema = z.object(REQUEST);
+export const isBuildRequest = (value: unknown): value is BuildRequest => z.validate(requestSchema, value);
 
 /** An empty message shows that the build goes on. */
 export interface BuildMessage {

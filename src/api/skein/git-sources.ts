@@ -2,7 +2,8 @@
  * The objects through which `skein git`, its runner, the list of problems and the dashboard talk (ADR 78). A runner is
  * upgraded after its readers, so fields may only be added, and must be optional.
  */
-import { flag, listOf, matching, number, optional, record, text, type Shape } from '../node-calls/shapes.js';
+import * as z from 'zod/mini';
+import { flag, matching, number, optionalFlag, optionalText, text, texts, type ValueOf } from '../node-calls/fields.js';
 import type { ConfigMap } from '../types/core-v1.js';
 
 /** On a runner's namespace: the name of its source. */
@@ -26,43 +27,48 @@ export const REPORT = 'git.skein.dev';
 export const REPOSITORIES = '/git';
 export const TAGS = 'refs/tags/';
 
-type Of<S> = S extends Shape<infer T> ? T : never;
-const texts = optional(listOf(text));
+const optionalTexts = z.optional(texts);
 
-const isSettings = record({
+const settingsSchema = z.object({
   url: text,
   /** If absent, the default branch that the runner has found first. */
-  branch: optional(text),
-  paths: listOf(text),
-  files: texts,
-  profiles: texts,
-  storageClass: optional(text),
+  branch: optionalText,
+  paths: texts,
+  files: optionalTexts,
+  profiles: optionalTexts,
+  storageClass: optionalText,
   intervalMs: number,
   timeoutMs: number,
   /** The fingerprint of the SSH server's key. */
-  hostKey: optional(text),
-  ca: optional(text),
-  username: optional(text),
-  statusUrl: optional(text),
-  isPrivileged: optional(flag),
+  hostKey: optionalText,
+  ca: optionalText,
+  username: optionalText,
+  statusUrl: optionalText,
+  isPrivileged: optionalFlag,
   /** The paths of the machines that its projects may mount, as `PATH` or `PATH:ro`. */
-  allowedPaths: texts,
+  allowedPaths: optionalTexts,
   /** Patterns of the paths of files that are not decrypted. */
-  keptEncrypted: texts,
-  isPaused: optional(flag),
-  build: optional(record({ node: text, memoryBytes: number, diskBytes: number, timeoutMs: number })),
-  previews: optional(record({ pattern: text, slots: number, domain: text, keepMs: number })),
+  keptEncrypted: optionalTexts,
+  isPaused: optionalFlag,
+  build: z.optional(z.object({ node: text, memoryBytes: number, diskBytes: number, timeoutMs: number })),
+  previews: z.optional(z.object({ pattern: text, slots: number, domain: text, keepMs: number })),
   /** The projects that the user has admitted. */
-  projects: listOf(record({ directory: text, name: text })),
+  projects: z.array(z.object({ directory: text, name: text })),
   /** The projects that run a commit or tag in place of the branch. `ref` is an id, or the whole name of a tag. */
-  pins: optional(listOf(record({ namespace: text, ref: text }))),
+  pins: z.optional(z.array(z.object({ namespace: text, ref: text }))),
   /**
    * The user's last request to look now. `accepted` has the hashes of accepted warnings, and `forced` the namespaces
    * to deploy in any case. With `pulls`, tags are pulled again where `pull_policy` asks for that.
    */
-  sync: record({ number, isForced: optional(flag), accepted: texts, forced: texts, pulls: optional(flag) }),
+  sync: z.object({
+    number,
+    isForced: optionalFlag,
+    accepted: optionalTexts,
+    forced: optionalTexts,
+    pulls: optionalFlag,
+  }),
 });
-export type GitSettings = Of<typeof isSettings>;
+export type GitSettings = ValueOf<typeof settingsSchema>;
 
 /**
  * | result | meaning | runs again |
@@ -76,104 +82,104 @@ export type GitSettings = Of<typeof isSettings>;
  */
 export type GitResult = 'Deploying' | 'Deployed' | 'Waiting' | 'Held' | 'Failed' | 'Removing';
 
-const isDeployment = record({
+const deploymentSchema = z.object({
   namespace: text,
   branch: text,
   commit: text,
   subject: text,
-  result: matching(/^[A-Za-z]{1,20}$/) as Shape<GitResult>,
-  message: optional(text),
+  result: matching(/^[A-Za-z]{1,20}$/) as z.ZodMiniType as z.ZodMiniType<GitResult, GitResult>,
+  message: optionalText,
   /** When the first try of these files began. */
   sinceMs: number,
   /** The number of the request that it has answered. */
   sync: number,
   /** A keyed hash of all that the project has read. */
-  digest: optional(text),
+  digest: optionalText,
   /** The hashes of the warnings that were accepted, and of those that wait for it. */
-  accepted: texts,
-  pending: texts,
-  built: optional(listOf(record({ service: text, digest: text, image: text }))),
-  urls: texts,
+  accepted: optionalTexts,
+  pending: optionalTexts,
+  built: z.optional(z.array(z.object({ service: text, digest: text, image: text }))),
+  urls: optionalTexts,
   /** For a preview: its part of the host names, the branch's last commit, and since when the branch is gone. */
-  slug: optional(text),
-  head: optional(text),
-  missingSinceMs: optional(number),
-  pin: optional(text),
+  slug: optionalText,
+  head: optionalText,
+  missingSinceMs: z.optional(number),
+  pin: optionalText,
   /** A service has `pull_policy: always`. */
-  pulls: optional(flag),
+  pulls: optionalFlag,
   /** The services that it has not touched. */
-  left: texts,
+  left: optionalTexts,
   /** The earlier deployments, newest first. */
-  history: optional(listOf(record({ commit: text, subject: text, result: text, sinceMs: number }))),
+  history: z.optional(z.array(z.object({ commit: text, subject: text, result: text, sinceMs: number }))),
 });
-export type GitDeployment = Of<typeof isDeployment>;
+export type GitDeployment = ValueOf<typeof deploymentSchema>;
 
 /** The ports at localhost and the shared networks of a project. */
-const isNeeds = record({ ports: listOf(number), networks: listOf(record({ name: text, isInternal: flag })) });
-export type GitNeeds = Of<typeof isNeeds>;
+const needsSchema = z.object({ ports: z.array(number), networks: z.array(z.object({ name: text, isInternal: flag })) });
+export type GitNeeds = ValueOf<typeof needsSchema>;
 
-const isFound = record({
+const foundSchema = z.object({
   directory: text,
-  name: optional(text),
-  needs: optional(isNeeds),
-  error: optional(text),
+  name: optionalText,
+  needs: z.optional(needsSchema),
+  error: optionalText,
   /** With an error: the name under which the project looks for its variables. */
-  expected: optional(text),
+  expected: optionalText,
 });
 
-const isStatus = record({
+const statusSchema = z.object({
   /** See `RUNNER_ANNOUNCEMENT`. */
-  level: optional(number),
+  level: z.optional(number),
   /** The branch that is deployed, and its commit at the last complete run. */
-  branch: optional(text),
-  commit: optional(text),
+  branch: optionalText,
+  commit: optionalText,
   /** The number of the last request that is answered. */
   sync: number,
   /** A hash of the branches of the last complete run. */
-  seen: optional(text),
-  dueMs: optional(number),
+  seen: optionalText,
+  dueMs: z.optional(number),
   /** Why the repository cannot be read. `hostKey` is the fingerprint that an unknown server has shown. */
-  failure: optional(record({ reason: text, message: text, sinceMs: number, hostKey: optional(text) })),
+  failure: z.optional(z.object({ reason: text, message: text, sinceMs: number, hostKey: optionalText })),
   /** The directories that have a Compose file, each with its project's name or why that cannot be read. */
-  found: optional(listOf(isFound)),
+  found: z.optional(z.array(foundSchema)),
   /** What is left out: directories that are not admitted, or branches without a free slot. */
-  skipped: texts,
-  deployments: listOf(isDeployment),
+  skipped: optionalTexts,
+  deployments: z.array(deploymentSchema),
 });
-export type GitStatus = Of<typeof isStatus>;
+export type GitStatus = ValueOf<typeof statusSchema>;
 
-const isReport = record({
+const reportSchema = z.object({
   source: text,
   url: text,
   project: text,
-  deployment: isDeployment,
+  deployment: deploymentSchema,
   /** The end of the log of the try that began at `beganMs`, and the number of characters before that end. */
-  log: record({ beganMs: number, offset: number, text }),
+  log: z.object({ beganMs: number, offset: number, text }),
 });
-export type GitReport = Of<typeof isReport>;
+export type GitReport = ValueOf<typeof reportSchema>;
 
 const reader =
-  <T>(isValid: Shape<T>) =>
+  <T>(schema: z.ZodMiniType<T, T>) =>
   (object: ConfigMap | undefined): T | undefined => {
     try {
       const value: unknown = JSON.parse(object?.data?.['json'] ?? 'null');
-      return isValid(value) ? value : undefined;
+      return z.validate(schema, value) ? value : undefined;
     } catch {
       return undefined;
     }
   };
 
 /** An object that is missing or malformed has no settings and no report, and an empty status. */
-export const settingsIn = reader(isSettings);
+export const settingsIn: (object: ConfigMap | undefined) => GitSettings | undefined = reader(settingsSchema);
 
 export function reportIn(object: ConfigMap | undefined): GitReport | undefined {
-  const report = reader(isReport)(object);
+  const report = reader(reportSchema)(object);
   // A restored copy of a namespace is not deployed from Git.
   return report?.deployment.namespace === object?.metadata.namespace ? report : undefined;
 }
 
 export const statusIn = (object: ConfigMap | undefined): GitStatus =>
-  reader(isStatus)(object) ?? { sync: 0, deployments: [] };
+  reader(statusSchema)(object) ?? { sync: 0, deployments: [] };
 
 export const dataOf = (value: GitSettings | GitStatus | GitReport) => ({ json: JSON.stringify(value) });
 export const shortCommit = (commit: string): string => commit.slice(0, 8);

@@ -1,6 +1,7 @@
 /** `skein volume save|load`: the files of claims, out of the cluster and into one that was restored. */
 import { Readable } from 'node:stream';
 import type { Command } from 'commander';
+import { validate } from 'zod/mini';
 import { TAR, type ArchiveSink, type SavedArchive } from '../../api/backups/archive-files.js';
 import { NoteReader, noteWarning } from '../../api/backups/archive-note.js';
 import { volumeFile } from '../../api/backups/catalog.js';
@@ -130,7 +131,8 @@ async function holdInstant(
   for (const node of nodes) {
     try {
       const held = await client.connection.json<unknown>({ method: 'POST', path: archivesPath(node), body });
-      if (!NODE_METHODS['archives.hold'].result.json(held)) throw new CliError(`node ${node} gave an invalid answer`);
+      if (!validate(NODE_METHODS['archives.hold'].result.json, held))
+        throw new CliError(`node ${node} gave an invalid answer`);
       for (const { volume, alias } of held) aliases.set(`${node}/${volume}`, alias);
     } catch (error) {
       const keys = members.map(({ key }) => key).join(', ');

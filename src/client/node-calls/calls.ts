@@ -6,13 +6,13 @@ import { ApiError } from '../../api/errors.js';
 import type { Caller } from '../../api/node-calls/method.js';
 import type { MethodName, NODE_METHODS } from '../../api/node-calls/methods.js';
 import { METHOD_NAMES, methodNamed, type Values } from '../../api/node-calls/routes.js';
-import { invalidField, type Shape, type ValuesOf } from '../../api/node-calls/shapes.js';
+import { invalidField, type ValueOf, type ValuesOf } from '../../api/node-calls/fields.js';
 import { errorText } from '../../base/log.js';
 
 type Method<Name extends MethodName> = (typeof NODE_METHODS)[Name];
 type HeadersOf<R> = R extends { headers: infer H } ? { readonly [K in keyof H]?: string | undefined } : unknown;
-type Decoded<R> = R extends { json: Shape<infer T> }
-  ? T
+type Decoded<R> = R extends { json: infer Schema }
+  ? ValueOf<Schema>
   : HeadersOf<R> & (R extends { stream: string } ? { readonly content: Readable } : unknown);
 
 export type ParametersOf<Name extends MethodName> = ValuesOf<Method<Name>['parameters']>;

@@ -4,6 +4,7 @@
  */
 import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http';
 import { finished, type Readable } from 'node:stream';
+import { validate } from 'zod/mini';
 import { MAX_JSON_BYTES, type NodeMethod } from '../../api/node-calls/method.js';
 import type { MethodName } from '../../api/node-calls/methods.js';
 import { methodNamed, requestLineOf, type Values } from '../../api/node-calls/routes.js';
@@ -113,6 +114,6 @@ async function resultOf(response: IncomingMessage, node: string, method: NodeMet
   if (body.length > maxBytes) throw new Error(`the answer of node ${node} is too long`);
   if (!result.json) return fields;
   const value: unknown = JSON.parse(String(body));
-  if (!result.json(value)) throw new Error(`the answer of node ${node} is malformed`);
+  if (!validate(result.json, value)) throw new Error(`the answer of node ${node} is malformed`);
   return value;
 }

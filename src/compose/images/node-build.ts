@@ -2,10 +2,11 @@
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { stripVTControlCharacters } from 'node:util';
+import * as z from 'zod/mini';
 import { poll } from '../../base/poll.js';
 import { beyondClassic, platformArgumentsIn } from '../../api/dockerfile/classic.js';
 import { parseDockerfile } from '../../api/dockerfile/parse.js';
-import { listOf, matching, number, record, text as isText } from '../../api/node-calls/shapes.js';
+import { matching } from '../../api/node-calls/fields.js';
 import type { Repository } from '../../api/registry/names.js';
 import { REGISTRY_ROOT } from '../../api/registry/paths.js';
 import {
@@ -34,11 +35,11 @@ const START_MS = 120_000;
 /** The node sends something every 15 s. */
 const SILENCE_MS = 120_000;
 
-const isManifest = record({
-  config: record({ digest: matching(/^sha256:\w+$/) }),
-  layers: listOf(record({ mediaType: matching(/^application\/vnd\.oci\./), digest: isText, size: number })),
+const manifestSchema = z.object({
+  config: z.object({ digest: matching(/^sha256:\w+$/) }),
+  layers: z.array(z.object({ mediaType: matching(/^application\/vnd\.oci\./), digest: z.string(), size: z.number() })),
 });
-const isConfig = record({ rootfs: record({ diff_ids: listOf(isText) }) });
+const configSchema = z.object({ rootfs: z.object({ diff_ids: z.array(z.string()) }) });
 
 export type Builder = NonNullable<GitSettings['build']>;
 
@@ -98,9 +99,9 @@ async function knownLayersOf(connection: HttpConnection, { path }: Repository): 
     JSON.parse(await text(await connection.stream({ path: `${REGISTRY_ROOT}${path}/${name}` }))) as unknown;
   try {
     const manifest = await read('manifests/latest');
-    if (!isManifest(manifest)) return new Map();
+    if (!z.validate(manifestSchema, manifest)) return new Map();
     const config = await read(`blobs/${manifest.config.digest}`);
-    const ids = isConfig(config) ? config.rootfs.diff_ids : [];
+    const ids = z.validate(configSchema, config) ? config.rootfs.diff_ids : [];
     const layers = ids.length === manifest.layers.length ? manifest.layers : [];
     return new Map(layers.map((layer, index) => [ids[index] ?? '', layer]));
   } catch {

@@ -1,17 +1,16 @@
 /** What each action of the route does. The caller has been authorized for it in the namespace. */
+import * as z from 'zod/mini';
 import { ApiError, badRequest, forbidden, serviceUnavailable } from '../../../api/errors.js';
 import { dns1123Label } from '../../../api/names.js';
 import {
-  flag,
   invalidField,
-  listOf,
   matching,
-  number,
-  optional,
-  record,
+  optionalFlag,
   text,
-} from '../../../api/node-calls/shapes.js';
-import type { Fields, ValuesOf } from '../../../api/node-calls/shapes.js';
+  texts,
+  type Fields,
+  type ValuesOf,
+} from '../../../api/node-calls/fields.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
 import { PROJECT_LABEL } from '../../../api/skein/compose-labels.js';
 import { ANNOTATION, annotationOf, requestOf } from '../../../api/storage/claims.js';
@@ -29,8 +28,8 @@ type Placed = Located & { readonly place: Place };
 
 const LIST_MS = 15_000;
 const version = matching(/^[a-z0-9]{0,12}$/);
-const time = (value: unknown): value is number => number(value) && Number.isSafeInteger(value) && value > 0;
-const target = record({ claim: text, uid: text, toMs: time });
+const time = z.int().check(z.positive());
+const target = z.object({ claim: text, uid: text, toMs: time });
 
 export const tooMany = (): ApiError =>
   new ApiError(429, 'TooManyRequests', 'too many requests about volumes are running');
@@ -101,7 +100,7 @@ async function listPoints(scope: Scope, withSizes: boolean): Promise<NamespacePo
       refusal: refusal ?? refusals.find(({ volume }) => volume === place.volume)?.why,
       points: points.flatMap(({ volume, atMs, version: mark, bytes, ...point }) => {
         const cause = POINT_CAUSES.find((one) => one === point.cause);
-        return volume === place.volume && cause && time(atMs) ? { atMs, cause, version: mark, bytes } : [];
+        return volume === place.volume && cause && z.validate(time, atMs) ? { atMs, cause, version: mark, bytes } : [];
       }),
     };
   });
@@ -127,7 +126,7 @@ async function onEachNode(
 }
 
 async function take(scope: Scope, body: Buffer) {
-  const asked = parsed(body, { claims: listOf(text), cause: matching(/^(update|manual)$/), version });
+  const asked = parsed(body, { claims: texts, cause: matching(/^(update|manual)$/), version });
   const all = await locate(scope);
   const located = [...new Set(asked.claims)].map((name) => named(all, name));
   for (const { claim, refusal } of located)
@@ -145,7 +144,7 @@ async function take(scope: Scope, body: Buffer) {
 }
 
 async function changed(scope: Scope, body: Buffer) {
-  const { claims, atMs } = parsed(body, { claims: listOf(text), atMs: time });
+  const { claims, atMs } = parsed(body, { claims: texts, atMs: time });
   const all = await locate(scope);
   const located = [...new Set(claims)].map((name) => named(all, name));
   const answers = byNode(located).map(async ([node, group]) => {
@@ -156,7 +155,7 @@ async function changed(scope: Scope, body: Buffer) {
 }
 
 async function rewind(scope: Scope, body: Buffer) {
-  const { targets, atMs, version: mark } = parsed(body, { targets: listOf(target), atMs: time, version });
+  const { targets, atMs, version: mark } = parsed(body, { targets: z.array(target), atMs: time, version });
   if (new Set(targets.map(({ claim }) => claim)).size < targets.length) throw badRequest('a claim is named twice');
   // A point of the future would never expire.
   if (atMs > scope.clock.nowMs() + 3_600_000) throw badRequest('the time of the rewind is in the future');
@@ -209,7 +208,7 @@ async function drop(scope: Scope, claims: readonly string[]) {
 }
 
 const ACTIONS: Readonly<Record<DataAction, (scope: Scope, body: Buffer) => Promise<unknown>>> = {
-  points: (scope, body) => listPoints(scope, parsed(body, { withSizes: optional(flag) }).withSizes === true),
+  points: (scope, body) => listPoints(scope, parsed(body, { withSizes: optionalFlag }).withSizes === true),
   take,
   changed,
   rewind,
@@ -217,7 +216,7 @@ const ACTIONS: Readonly<Record<DataAction, (scope: Scope, body: Buffer) => Promi
     const { from, namespace, claim } = parsed(body, { from: target, namespace: text, claim: text });
     return copy(scope, from, namespace, claim);
   },
-  drop: (scope, body) => drop(scope, parsed(body, { claims: listOf(text) }).claims),
+  drop: (scope, body) => drop(scope, parsed(body, { claims: texts }).claims),
   trash: listTrash,
   restore: (scope, body) => restoreEntry(scope, parsed(body, { node: text, id: text, claim: text })),
 };
