@@ -140,21 +140,6 @@ export function remainingMs(sinceMs: number, delayMs: number, nowMs: number): nu
   return isTakenBack(sinceMs, nowMs) ? 0 : Math.max(0, sinceMs + delayMs - nowMs);
 }
 
-/** Runs `work` with a signal that aborts after `ms`. It replaces `AbortSignal.timeout`, which ignores the clock. */
-export async function withTimeout<T>(
-  clock: Pick<Clock, 'timer'>,
-  ms: number,
-  work: (signal: AbortSignal) => Promise<T>,
-): Promise<T> {
-  const late = new AbortController();
-  const cancel = clock.timer(ms, () => late.abort(new DOMException(`timed out after ${ms} ms`, 'TimeoutError')));
-  try {
-    return await work(late.signal);
-  } finally {
-    cancel();
-  }
-}
-
 /** The error an aborted wait rejects with. */
 export function abortReason(signal: AbortSignal): Error {
   return signal.reason instanceof Error ? signal.reason : new Error('aborted', { cause: signal.reason });

@@ -2,18 +2,32 @@ import type { Clock } from './clock.js';
 
 /**
  * Calls `probe` at once and then every `everyMs`, until it gives something other than undefined or throws. `isLate`
- * tells it that `limitMs` have passed, and it decides what that means.
+ * tells it that `limitMs` have passed, and it decides what that means. Rejects if `signal` aborts during a pause.
  */
 export async function poll<T>(
   clock: Pick<Clock, 'monotonicMs' | 'sleep'>,
   everyMs: number,
   limitMs: number,
   probe: (isLate: () => boolean) => Promise<T | undefined>,
+  signal?: AbortSignal,
 ): Promise<T> {
   const deadlineMs = clock.monotonicMs() + limitMs;
   const isLate = () => clock.monotonicMs() > deadlineMs;
-  for (; ; await clock.sleep(everyMs)) {
+  for (; ; await clock.sleep(everyMs, signal)) {
     const found = await probe(isLate);
     if (found !== undefined) return found;
   }
+}
+
+/** Polls a condition, and resolves with whether it held in time. */
+export function pollUntil(
+  clock: Pick<Clock, 'monotonicMs' | 'sleep'>,
+  everyMs: number,
+  limitMs: number,
+  holds: () => boolean | Promise<boolean>,
+  signal?: AbortSignal,
+): Promise<boolean> {
+  const deadlineMs = clock.monotonicMs() + limitMs;
+  const probe = async () => (await holds()) || (clock.monotonicMs() < deadlineMs ? undefined : false);
+  return poll(clock, everyMs, limitMs, probe, signal);
 }

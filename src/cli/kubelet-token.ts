@@ -2,6 +2,7 @@
  * `skein token create --kubelet`: a bootstrap token, and the commands that join a machine with Kubernetes' own kubelet.
  */
 import { createHash, X509Certificate } from 'node:crypto';
+import { poll } from '../base/poll.js';
 import { rfc3339, type Clock } from '../base/clock.js';
 import type { Random } from '../base/random.js';
 import {
@@ -37,16 +38,14 @@ export async function createKubeletToken(deps: Deps, ttlMs: number): Promise<str
     if (!isAlreadyExists(error)) throw error;
   });
   const { metadata } = await client.create(SECRETS, bootstrapSecret(id, secret, clock.nowMs() + ttlMs));
-  for (
-    const deadline = clock.monotonicMs() + SETUP_TIMEOUT_MS;
-    clock.monotonicMs() < deadline;
-    await clock.sleep(POLL_MS)
-  ) {
+  const commands = await poll(clock, POLL_MS, SETUP_TIMEOUT_MS, async (isLate) => {
+    if (isLate()) return null;
     const [info, network] = [await dataOf(client, CLUSTER_INFO), await dataOf(client, KUBELET_NODES)];
-    if (info[SIGNATURE_PREFIX + id] === undefined || network['api-port'] === undefined) continue;
+    if (info[SIGNATURE_PREFIX + id] === undefined || network['api-port'] === undefined) return undefined;
     const ca = await dataOf(client, { namespace: CLUSTER_INFO.namespace, name: 'kube-root-ca.crt' });
     return joinCommands(`${id}.${secret}`, ca['ca.crt'] ?? '', network);
-  }
+  });
+  if (commands !== null) return commands;
   await client.delete(SECRETS, metadata.namespace, metadata.name);
   throw new CliError(
     'the cluster did not get ready for kubelets: see skein status, and check that a peer has an address other than loopback',

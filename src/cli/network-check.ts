@@ -1,4 +1,5 @@
 /** `skein check --network`: has every node test its paths to all others. */
+import { pollUntil } from '../base/poll.js';
 import { NETWORK_PATH, pairsOf, type NetworkReport } from '../api/skein/network-report.js';
 import type { Finding } from '../installation/checks.js';
 import { connect, type ConnectionFlags } from './connection.js';
@@ -12,10 +13,7 @@ const POLL_MS = 500;
 export async function examineNetwork(flags: ConnectionFlags, context: CliContext): Promise<Finding[]> {
   const { client } = await connect(flags, context);
   const ask = (query = {}) => client.connection.json<NetworkReport>({ path: NETWORK_PATH, query });
-  const { clock } = context;
-  const deadlineMs = clock.monotonicMs() + PROBING_MS;
-  while (clock.monotonicMs() < deadlineMs && pairsOf(await ask()).some(({ reachable }) => reachable === undefined)) {
-    await clock.sleep(POLL_MS);
-  }
+  const isProbed = async () => pairsOf(await ask()).every(({ reachable }) => reachable !== undefined);
+  await pollUntil(context.clock, POLL_MS, PROBING_MS, isProbed);
   return networkFindings(await ask({ test: true }));
 }

@@ -7,11 +7,10 @@ import { conditionOf, PROTECTIONS, STANDBY_READY, type Protection } from '../api
 import { LEASES } from '../api/resource.js';
 import { isRecord } from '../base/is-record.js';
 import type { Client } from '../client/client.js';
-import type { CliContext } from './context.js';
 import { CliError, UsageError } from './failure.js';
 import { columns } from './printers/columns.js';
 
-const POLL_MS = 500;
+export const POLL_MS = 500;
 
 export async function findProtection(client: Client, namespace: string): Promise<Stored<Protection> | undefined> {
   try {
@@ -69,20 +68,6 @@ export function durationOf(flag: string, text: string): number {
   const ms = parseDuration(text);
   if (ms === undefined) throw new UsageError(`${flag} takes a duration such as 90s or 5m, not "${text}"`);
   return ms;
-}
-
-/** Resolves with whether the check passed in time. */
-export async function pollUntil(
-  { clock }: CliContext,
-  timeoutMs: number,
-  check: () => Promise<boolean>,
-): Promise<boolean> {
-  const deadlineMs = clock.monotonicMs() + timeoutMs;
-  while (!(await check())) {
-    if (clock.monotonicMs() >= deadlineMs) return false;
-    await clock.sleep(POLL_MS);
-  }
-  return true;
 }
 
 export const readinessOf = (protection: Protection): string =>

@@ -2,6 +2,7 @@
  * `skein peer promote` and `demote`: the machine gets a join token for its own name, restarts its agent, and joins in
  * the other role.
  */
+import { pollUntil } from '../base/poll.js';
 import { ApiError } from '../api/errors.js';
 import { ROLE_PATH } from '../api/workers/protocol.js';
 import { errorText } from '../base/log.js';
@@ -41,15 +42,13 @@ async function until(
   { clock }: CliContext,
   holds: (status: ClusterStatus) => boolean,
 ) {
-  const deadlineMs = clock.monotonicMs() + PATIENCE_MS;
-  while (clock.monotonicMs() < deadlineMs) {
+  const isBack = await pollUntil(clock, POLL_MS, PATIENCE_MS, async () => {
     const status = await statusOf(client).catch((error: unknown) => {
       if (!(error instanceof ApiError)) throw error;
     });
-    if (status && holds(status)) return;
-    await clock.sleep(POLL_MS);
-  }
-  throw new CliError(`${name} has not come back: start its agent within an hour, and see its log`);
+    return status !== undefined && holds(status);
+  });
+  if (!isBack) throw new CliError(`${name} has not come back: start its agent within an hour, and see its log`);
 }
 
 export async function promote(name: string, flags: ConnectionFlags, context: CliContext): Promise<void> {

@@ -3,6 +3,7 @@
  * user without that right gets the entries of one namespace from a peer, and cannot purge.
  */
 import { Option, type Command } from 'commander';
+import { pollUntil } from '../base/poll.js';
 import { concurrently } from '../base/concurrently.js';
 import { UNDELETED } from '../api/backups/deleted-namespace.js';
 import { ApiError, isForbidden, isNotFound } from '../api/errors.js';
@@ -237,12 +238,9 @@ export async function restore(client: HttpClient, entry: Found, wanted: Persiste
     if (isRefused && !present) await client.delete(PERSISTENTVOLUMECLAIMS, namespace, name, { preconditions: { uid } });
     throw error;
   }
-  const deadlineMs = context.clock.monotonicMs() + BIND_TIMEOUT_MS;
-  while ((await read()).status?.phase !== 'Bound') {
-    if (context.clock.monotonicMs() > deadlineMs)
-      throw new CliError(`the claim ${namespace}/${name} has its data, but is not bound yet: see its Events`);
-    await context.clock.sleep(POLL_MS);
-  }
+  const isBound = async () => (await read()).status?.phase === 'Bound';
+  if (!(await pollUntil(context.clock, POLL_MS, BIND_TIMEOUT_MS, isBound)))
+    throw new CliError(`the claim ${namespace}/${name} has its data, but is not bound yet: see its Events`);
   context.stdout.write(`${nameOf(entry)} restored as the claim ${namespace}/${name}\n`);
 }
 

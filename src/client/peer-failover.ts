@@ -2,6 +2,7 @@
  * Chooses the peer that a client talks to: one for as long as it answers, and then another of the same cluster (P28).
  * It learns the others from the responses. Any number of connections may share it.
  */
+import { withTimeout } from '../base/timeout.js';
 import type { Cancel, Clock } from '../base/clock.js';
 import { peersText, type Peers } from '../api/skein/client-failover.js';
 
@@ -123,20 +124,20 @@ export class PeerFailover {
     accepts: (peers: Peers | undefined) => boolean,
   ): Promise<string | undefined> {
     const done = new AbortController();
-    const cancel = this.deps.clock.timer(ANSWER_MS, () => done.abort());
-    const ask = async (server: string) => {
-      const peers = await this.deps.ask(server, done.signal);
+    const ask = async (server: string, late: AbortSignal) => {
+      const peers = await this.deps.ask(server, AbortSignal.any([late, done.signal]));
       if (!accepts(peers)) throw new Error(`${server} is no peer of this cluster`);
       this.heard(server, peers);
       return server;
     };
     try {
-      return await Promise.any(servers.map(ask));
+      return await withTimeout(this.deps.clock, ANSWER_MS, (late) =>
+        Promise.any(servers.map((server) => ask(server, late))),
+      );
     } catch {
       // The caller reports the failure of its own request.
       return undefined;
     } finally {
-      cancel();
       done.abort();
     }
   }

@@ -5,6 +5,7 @@
  */
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { pollUntil } from '../base/poll.js';
 import type { Service } from '../base/lifecycle.js';
 import type { Readable } from 'node:stream';
 import { ApiError } from '../api/errors.js';
@@ -63,9 +64,7 @@ export class NodeNameClaim implements LocalNode {
   async start(): Promise<void> {
     const { clock, registry, isCurrent } = this.deps;
     const isAlone = () => (registry()?.peers ?? []).every(({ id }) => id === this.self.id);
-    for (let waited = 0; waited < PATIENCE_MS && !isAlone() && !isCurrent(); waited += POLL_MS) {
-      await clock.sleep(POLL_MS);
-    }
+    await pollUntil(clock, POLL_MS, PATIENCE_MS, () => isAlone() || isCurrent());
     await this.look();
     this.cancel = clock.interval(LOOK_MS, () => {
       this.looking ??= this.look()

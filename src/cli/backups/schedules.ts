@@ -1,4 +1,5 @@
 /** Finds BackupSchedules, and follows their runs. */
+import { poll } from '../../base/poll.js';
 import { BACKUP_ANNOTATION, BACKUPSCHEDULES, type BackupSchedule } from '../../api/backups/resources.js';
 import { unacceptedBy } from '../../api/backups/summary.js';
 import { isNotFound } from '../../api/errors.js';
@@ -36,22 +37,22 @@ export async function scheduleNamed(client: Client, name: string | undefined): P
 }
 
 /** Reads the object until `judge` returns something. */
-export async function follow<T extends KubeObject, R>(
+export function follow<T extends KubeObject, R>(
   client: Client,
   { clock }: CliContext,
   resource: ResourceRef<T>,
   { metadata }: T,
   judge: (object: T) => R | undefined,
 ): Promise<R> {
-  for (let answeredMs = clock.monotonicMs(); ; await clock.sleep(POLL_MS)) {
+  let answeredMs = clock.monotonicMs();
+  return poll(clock, POLL_MS, Infinity, async () => {
     const object = await client.get<T>(resource, '', metadata.name ?? '').catch((error: unknown) => {
       if (!isUnreachable(error) || clock.monotonicMs() - answeredMs > MAX_UNREACHABLE_MS) throw error;
     });
-    if (!object) continue;
+    if (!object) return undefined;
     answeredMs = clock.monotonicMs();
-    const result = judge(object);
-    if (result !== undefined) return result;
-  }
+    return judge(object);
+  });
 }
 
 /** Waits for the run that answers `request`, and reports its result. */

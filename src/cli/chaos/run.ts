@@ -3,6 +3,7 @@
  * one of them. The next fault waits until that peer is back: the aim is to show how a cluster handles the loss of a
  * machine, not to break it.
  */
+import { poll, pollUntil } from '../../base/poll.js';
 import { rfc3339, type Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
 import { longestGapMs } from './gaps.js';
@@ -88,21 +89,15 @@ async function blow(
   say(`${time} ${action} ${victim.name}${action === 'kill' ? '' : ` for ${downSeconds} s`}`);
   await strike(victim, action, { seconds: downSeconds, evenLast });
   // Without this wait, the cluster would appear recovered before the fault was noticed.
-  if (action === 'kill') await gone(clock, victim);
+  if (action === 'kill') await pollUntil(clock, POLL_MS / 4, GONE_MS, async () => !(await isServing(victim)));
   else await clock.sleep(downSeconds * 1000, signal).catch(() => undefined);
   const healedMs = action === 'kill' ? fromMs : clock.monotonicMs();
-  let wholeMs: number | null = null;
-  while (wholeMs === null && clock.monotonicMs() - healedMs < wholeWithinMs && !signal.aborted) {
-    if ((await missingToWhole(targets)) === undefined) wholeMs = Math.round(clock.monotonicMs() - healedMs);
-    else await clock.sleep(POLL_MS, signal).catch(() => undefined);
-  }
+  const wholeMs = await poll(clock, POLL_MS, wholeWithinMs - (clock.monotonicMs() - healedMs), async (isLate) => {
+    if (isLate() || signal.aborted) return null;
+    return (await missingToWhole(targets)) === undefined ? Math.round(clock.monotonicMs() - healedMs) : undefined;
+  });
   say(wholeMs === null ? '  not recovered' : `  recovered after ${(wholeMs / 1000).toFixed(2)} s`);
   return { peer: victim.name, action, time, fromMs, toMs: clock.monotonicMs(), wholeMs };
-}
-
-async function gone(clock: Clock, victim: Target): Promise<void> {
-  const untilMs = clock.monotonicMs() + GONE_MS;
-  while (clock.monotonicMs() < untilMs && (await isServing(victim))) await clock.sleep(POLL_MS / 4);
 }
 
 /** The blow's figures, from the writes through those that were not struck. With one peer: through that one. */

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { stringify } from 'yaml';
+import { poll } from '../../base/poll.js';
 import { parseDuration } from '../../api/duration.js';
 import type { KubeObject } from '../../api/object.js';
 import { NODES } from '../../api/resource.js';
@@ -190,21 +191,19 @@ async function dress(client: HttpClient, { nodes }: ClusterDescription): Promise
   }
 }
 
-async function untilThere<T>(
+function untilThere<T>(
   what: string,
   look: () => Promise<T | undefined>,
   deadlineMs: number,
   { cluster, here, context }: { cluster: ClusterDescription; here: LocalClusters; context: CliContext },
 ): Promise<T> {
-  for (;;) {
+  const { clock, stderr } = context;
+  return poll(clock, POLL_MS, deadlineMs - clock.monotonicMs(), async (isLate) => {
     const found = await look();
-    if (found !== undefined) return found;
-    if (context.clock.monotonicMs() > deadlineMs) {
-      for (const { name } of cluster.nodes) context.stderr.write(`-- ${name}:\n${await here.lastWords(name)}`);
-      throw new CliError(`${what} did not get ready in time: see above what the nodes said last`);
-    }
-    await context.clock.sleep(POLL_MS);
-  }
+    if (found !== undefined || !isLate()) return found;
+    for (const { name } of cluster.nodes) stderr.write(`-- ${name}:\n${await here.lastWords(name)}`);
+    throw new CliError(`${what} did not get ready in time: see above what the nodes said last`);
+  });
 }
 
 async function remove({ name = DEFAULT_NAME, kubeconfig }: Flags, context: CliContext): Promise<void> {

@@ -3,6 +3,7 @@
  * watches.
  */
 import { Option, type Command } from 'commander';
+import { pollUntil } from '../../base/poll.js';
 import { systemRandom, uuid } from '../../base/random.js';
 import {
   conditionOf,
@@ -17,7 +18,7 @@ import {
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
-import { durationOf, pollUntil, readinessOf, requireProtection } from '../protections.js';
+import { durationOf, POLL_MS, readinessOf, requireProtection } from '../protections.js';
 
 interface Flags extends ConnectionFlags {
   readonly to?: string;
@@ -94,7 +95,7 @@ async function move(namespace: string, flags: Flags, context: CliContext): Promi
   const sent = request && { force: null, ...request, id: uuid(systemRandom), epoch };
   await client.patch(PROTECTIONS, '', namespace, 'merge', { spec: { move: sent } });
   let shown = '';
-  const finished = await pollUntil(context, timeoutMs, async () => {
+  const finished = await pollUntil(context.clock, POLL_MS, timeoutMs, async () => {
     const now = await requireProtection(client, namespace);
     if (sent && now.spec.move?.id !== sent.id) throw new CliError('the request was withdrawn or replaced');
     // An older status may be from before a move that is about to begin.

@@ -1,5 +1,6 @@
 /** `skein protect`: keeps a namespace ready to run in a linked cluster, or changes the settings of its protection. */
 import { Option, type Command } from 'commander';
+import { pollUntil } from '../../base/poll.js';
 import { isNotFound } from '../../api/errors.js';
 import {
   conditionOf,
@@ -15,7 +16,7 @@ import type { Client } from '../../client/client.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
-import { durationOf, findProtection, pollUntil, requireProtection } from '../protections.js';
+import { durationOf, findProtection, POLL_MS, requireProtection } from '../protections.js';
 
 interface Flags extends ConnectionFlags {
   readonly standby?: string;
@@ -150,7 +151,7 @@ async function create(client: Client, namespace: string, flags: Flags, context: 
   await client.get(NAMESPACES, '', namespace);
   if (!exclusive && !flags.available) await refuseClaims(client, namespace, flags);
   const isServed = () => client.list(PROTECTIONS).then(Boolean, (error: unknown) => !isNotFound(error));
-  await pollUntil(context, SETTLE_MS, isServed);
+  await pollUntil(context.clock, POLL_MS, SETTLE_MS, isServed);
   const metadata = { name: namespace, finalizers: [PROTECTION_FINALIZER] };
   await client
     .create<KubeObject>(PROTECTIONS, { apiVersion: apiVersionOf(PROTECTIONS), kind: PROTECTIONS.kind, metadata, spec })
@@ -160,12 +161,12 @@ async function create(client: Client, namespace: string, flags: Flags, context: 
         : error;
     });
   const verdict = async () => conditionOf(await requireProtection(client, namespace), STANDBY_READY);
-  await pollUntil(context, VERDICT_MS, async () => (await verdict()) !== undefined);
-  await pollUntil(context, SETTLE_MS, async () => (await verdict())?.reason !== 'Invalid');
+  await pollUntil(context.clock, POLL_MS, VERDICT_MS, async () => (await verdict()) !== undefined);
+  await pollUntil(context.clock, POLL_MS, SETTLE_MS, async () => (await verdict())?.reason !== 'Invalid');
   const { reason, message = '' } = (await verdict()) ?? {};
   if (reason === 'Invalid') {
     await client.delete(PROTECTIONS, '', namespace);
-    await pollUntil(context, VERDICT_MS, async () => !(await findProtection(client, namespace)));
+    await pollUntil(context.clock, POLL_MS, VERDICT_MS, async () => !(await findProtection(client, namespace)));
     throw new CliError(message);
   }
   if (exclusive && witness === undefined)

@@ -1,5 +1,6 @@
 /** `skein reboot`: starts a round of reboots and follows it. The peers carry it out, so it goes on without this. */
 import type { Command } from 'commander';
+import { poll } from '../../base/poll.js';
 import { ApiError } from '../../api/errors.js';
 import { REBOOTS_PATH, type RebootPhase, type RebootRequest, type RebootStatus } from '../../api/skein/reboots.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
@@ -88,12 +89,15 @@ async function reboot(nodes: readonly string[], flags: Flags, context: CliContex
 }
 
 /** Resolves with the status at the end of the round. */
-async function follow(first: RebootStatus, flags: Flags, context: CliContext): Promise<RebootStatus> {
+function follow(first: RebootStatus, flags: Flags, context: CliContext): Promise<RebootStatus> {
   const { clock } = context;
   const say = (text: string) => progress(context)(printable(text));
   let shown = '';
   const sinceMs = new Map<string, number>();
-  for (let status = first; ; status = await askAgain(flags, context)) {
+  let known: RebootStatus | undefined = first;
+  return poll(clock, POLL_MS, Infinity, async () => {
+    const status = known ?? (await askAgain(flags, context));
+    known = undefined;
     const { round } = status;
     if (round?.id !== first.round?.id)
       throw new CliError('the round has ended, and another has begun: see `skein reboot --status`');
@@ -109,26 +113,26 @@ async function follow(first: RebootStatus, flags: Flags, context: CliContext): P
       if (isDue) say(`  waiting for ${cause}`);
       sinceMs.set(cause, isDue ? Infinity : since);
     }
-    await clock.sleep(POLL_MS);
-  }
+    return undefined;
+  });
 }
 
-async function askAgain(flags: Flags, context: CliContext): Promise<RebootStatus> {
+function askAgain(flags: Flags, context: CliContext): Promise<RebootStatus> {
   const { clock } = context;
-  const startMs = clock.monotonicMs();
-  for (let tries = 1; ; tries++) {
+  let tries = 0;
+  return poll(clock, POLL_MS, PATIENCE_MS, async (isLate) => {
     try {
       return await ask(flags, context);
     } catch (cause) {
       const isRefused = cause instanceof ApiError && (cause.code === 401 || cause.code === 403);
-      if (isRefused || clock.monotonicMs() - startMs > PATIENCE_MS) {
+      if (isRefused || isLate()) {
         const why = isRefused ? 'this kubeconfig is no longer accepted' : 'the peer does not answer';
         throw new CliError(`${why}. The round continues: see \`skein reboot --status\``, 1, { cause });
       }
-      if (tries === 1) progress(context)('  the peer that this command asks is away; the round continues');
+      if (++tries === 1) progress(context)('  the peer that this command asks is away; the round continues');
     }
-    await clock.sleep(POLL_MS);
-  }
+    return undefined;
+  });
 }
 
 function tally(round: RebootStatus['round']): string[] {

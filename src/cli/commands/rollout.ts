@@ -1,5 +1,6 @@
 /** `skein rollout status|restart|undo`: follows a change of a workload's pods, starts one, and takes it back. */
 import type { Command } from 'commander';
+import { pollUntil } from '../../base/poll.js';
 import { parseDuration } from '../../api/duration.js';
 import { rfc3339 } from '../../base/clock.js';
 import type { KubeObject } from '../../api/object.js';
@@ -87,17 +88,17 @@ async function status(args: readonly string[], flags: Flags, context: CliContext
   const limitMs = flags.timeout === undefined ? Number.POSITIVE_INFINITY : parseDuration(flags.timeout);
   if (!limitMs) throw new UsageError(`--timeout: "${flags.timeout}" is not a duration such as 90s`);
   const { client, found } = await find(args, flags, context);
-  const deadlineMs = context.clock.monotonicMs() + limitMs;
+  const { clock } = context;
+  const deadlineMs = clock.monotonicMs() + limitMs;
   for (const { resource, name, path } of found) {
     let said = '';
-    for (;;) {
+    const isDone = await pollUntil(clock, POLL_MS, deadlineMs - clock.monotonicMs(), async () => {
       const { done, text } = progressOf(resource.kind, name, await client.connection.json<Workload>({ path }));
       if (text !== said) context.stdout.write(`${text}\n`);
       said = text;
-      if (done || flags.watch === false) break;
-      if (context.clock.monotonicMs() > deadlineMs) throw new CliError('timed out waiting for the condition');
-      await context.clock.sleep(POLL_MS);
-    }
+      return done || flags.watch === false;
+    });
+    if (!isDone) throw new CliError('timed out waiting for the condition');
   }
 }
 

@@ -2,6 +2,7 @@
  * `skein rotate`: starts a key rotation and follows it. The peers carry it out, so it continues without this command.
  */
 import type { Command } from 'commander';
+import { poll } from '../../base/poll.js';
 import { parseDuration } from '../../api/duration.js';
 import { ApiError } from '../../api/errors.js';
 import {
@@ -102,12 +103,15 @@ async function begin({ peers }: RotationStatus, order: RotationOrder, flags: Fla
   return ask(flags, context, { ...order, peers: taking.map(({ id }) => id) });
 }
 
-async function follow(first: RotationStatus, flags: Flags, context: CliContext): Promise<RotationStatus> {
+function follow(first: RotationStatus, flags: Flags, context: CliContext): Promise<RotationStatus> {
   const { clock } = context;
   const say = progress(context);
   let phase: RotationPhase | undefined;
   const sinceMs = new Map<string, number>();
-  for (let status = first; ; status = await askAgain(flags, context)) {
+  let known: RotationStatus | undefined = first;
+  return poll(clock, POLL_MS, Infinity, async () => {
+    const status = known ?? (await askAgain(flags, context));
+    known = undefined;
     if (!isRunning(status)) return status;
     if (status.phase && status.phase !== phase) {
       say(PHASES[(phase = status.phase)]);
@@ -119,14 +123,14 @@ async function follow(first: RotationStatus, flags: Flags, context: CliContext):
       if (isDue) say(`  waiting for ${cause}`);
       sinceMs.set(cause, isDue ? Infinity : since);
     }
-    await clock.sleep(POLL_MS);
-  }
+    return undefined;
+  });
 }
 
-async function askAgain(flags: Flags, context: CliContext): Promise<RotationStatus> {
+function askAgain(flags: Flags, context: CliContext): Promise<RotationStatus> {
   const { clock } = context;
   const startMs = clock.monotonicMs();
-  for (;;) {
+  return poll(clock, POLL_MS, Infinity, async () => {
     try {
       return await ask(flags, context);
     } catch (cause) {
@@ -138,8 +142,8 @@ async function askAgain(flags: Flags, context: CliContext): Promise<RotationStat
         throw new CliError(`${why}. The rotation continues: see \`skein rotate --status\``, 1, { cause });
       }
     }
-    await clock.sleep(POLL_MS);
-  }
+    return undefined;
+  });
 }
 
 function leftToDo({ missed, missedWorkers, removedSince }: RotationStatus): string {

@@ -1,5 +1,6 @@
 /** `skein unprotect`: ends the protection of a namespace. It keeps running where it is. */
 import type { Command } from 'commander';
+import { pollUntil } from '../../base/poll.js';
 import type { Stored } from '../../api/object.js';
 import { isNotFound } from '../../api/errors.js';
 import { PROTECTION_FINALIZER, PROTECTIONS, type Protection } from '../../api/federation/protection.js';
@@ -7,7 +8,7 @@ import type { Client } from '../../client/client.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
-import { durationOf, findProtection, pollUntil, requireProtection } from '../protections.js';
+import { durationOf, findProtection, POLL_MS, requireProtection } from '../protections.js';
 
 interface Flags extends ConnectionFlags {
   readonly force?: boolean;
@@ -57,7 +58,7 @@ async function unprotect(namespace: string, flags: Flags, context: CliContext): 
   const { metadata, spec, status } = protection;
   await endProtection(client, protection, flags.force === true);
   const isGone = async () => (await findProtection(client, namespace))?.metadata.uid !== metadata.uid;
-  if (!(await pollUntil(context, timeoutMs, isGone))) {
+  if (!(await pollUntil(context.clock, POLL_MS, timeoutMs, isGone))) {
     throw new CliError(
       `cluster ${spec.peer} has not dropped its copy yet; the protection ends when it has, or with --force`,
     );

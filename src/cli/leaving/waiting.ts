@@ -1,4 +1,5 @@
 /** How the steps of a removal wait. */
+import { poll } from '../../base/poll.js';
 import { ApiError } from '../../api/errors.js';
 import { someOf } from '../../api/problems/text.js';
 import type { CliContext } from '../context.js';
@@ -16,17 +17,18 @@ export async function waitFor(
   timeoutMs: number,
   step: () => Promise<readonly string[]>,
 ): Promise<string | undefined> {
-  const { clock } = context;
-  const deadlineMs = clock.monotonicMs() + timeoutMs;
-  for (let said = ''; ; await clock.sleep(POLL_MS)) {
+  let said = '';
+  let text: string | undefined;
+  await poll(context.clock, POLL_MS, timeoutMs, async (isLate) => {
     const waits = await step().catch((error: unknown) => {
       if (!(error instanceof ApiError) || error.code < 500) throw error;
       return [`the cluster (${error.message})`];
     });
-    if (waits.length === 0) return undefined;
-    const text = printable(someOf(waits, 3));
-    if (clock.monotonicMs() >= deadlineMs) return text;
+    text = waits.length === 0 ? undefined : printable(someOf(waits, 3));
+    if (text === undefined || isLate()) return true;
     if (text !== said) progress(context)(`waiting for ${text}`);
     said = text;
-  }
+    return undefined;
+  });
+  return text;
 }

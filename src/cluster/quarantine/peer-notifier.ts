@@ -4,7 +4,8 @@
  * stopped by its own watchdog.
  */
 import { request } from 'node:https';
-import { withTimeout, type Clock } from '../../base/clock.js';
+import type { Clock } from '../../base/clock.js';
+import { withTimeout } from '../../base/timeout.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { TlsMaterial } from '../../base/tls.js';
 import { RECORD_NAMESPACE, toConfigMap, type QuarantineRecord } from './record.js';

@@ -1,6 +1,7 @@
 /** Connects to a repository, and lists its branches. An idle runner loads no more of Git than this. */
 import { once } from 'node:events';
-import { withTimeout, type Clock } from '../../base/clock.js';
+import type { Clock } from '../../base/clock.js';
+import { withTimeout } from '../../base/timeout.js';
 import { errorText } from '../../base/log.js';
 import { notGit, packets, parseAddress, refused, RepositoryError, type Remote, type UploadPack } from './remote.js';
 

@@ -3,6 +3,7 @@
  * breaks takes its connection along, so there are no gaps in a channel while the connection lasts.
  */
 import type { Connection, Stream } from '@libp2p/interface';
+import { withTimeout } from '../../base/timeout.js';
 import type { Clock } from '../../base/clock.js';
 import { MEMBERSHIP_CHANNEL } from '../membership.js';
 import type { PeerInfo, PeerPath } from '../transport.js';
@@ -13,7 +14,6 @@ import { RecentMessages } from './recent-messages.js';
 const CHANNEL_PROTOCOL = '/skein/channel/1';
 /** The same, but a message that was sent lately is replaced by a reference to it; see `frames.ts`. */
 const REPEATING_PROTOCOL = '/skein/channel/2';
-/** In the order of preference. Releases up to 0.3 know only the last. */
 export const CHANNEL_PROTOCOLS = [REPEATING_PROTOCOL, CHANNEL_PROTOCOL];
 const MAX_CHANNEL_NAME_BYTES = 256;
 
@@ -61,22 +61,15 @@ export class AdmittedConnection {
   }
 
   private async open(channel: string, writer: FrameWriter): Promise<void> {
-    const abort = new AbortController();
-    const cancel = this.clock.timer(this.options.openTimeoutMs, () => abort.abort(new Error('timed out')));
-    try {
-      // Heartbeats carry the time, so they never repeat.
-      const protocol = channel === MEMBERSHIP_CHANNEL ? CHANNEL_PROTOCOL : REPEATING_PROTOCOL;
-      const stream = await this.connection.newStream(protocol, {
-        signal: abort.signal,
-        maxOutboundStreams: 256,
-      });
-      stream.addEventListener('close', () => {
-        if (this.connection.status === 'open') this.onBroken(new Error(`the stream of channel ${channel} ended`));
-      });
-      writer.attach(stream, Buffer.from(channel), stream.protocol === REPEATING_PROTOCOL);
-    } finally {
-      cancel();
-    }
+    // Heartbeats carry the time, so they never repeat.
+    const protocol = channel === MEMBERSHIP_CHANNEL ? CHANNEL_PROTOCOL : REPEATING_PROTOCOL;
+    const stream = await withTimeout(this.clock, this.options.openTimeoutMs, (signal) =>
+      this.connection.newStream(protocol, { signal, maxOutboundStreams: 256 }),
+    );
+    stream.addEventListener('close', () => {
+      if (this.connection.status === 'open') this.onBroken(new Error(`the stream of channel ${channel} ended`));
+    });
+    writer.attach(stream, Buffer.from(channel), protocol === REPEATING_PROTOCOL);
   }
 }
 

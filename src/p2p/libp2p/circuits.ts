@@ -10,6 +10,7 @@
 import type { CircuitRelayTransportComponents } from '@libp2p/circuit-relay-v2';
 import type { Connection, PeerId as Libp2pPeerId, Startable, Stream, StreamHandler } from '@libp2p/interface';
 import { multiaddr } from '@multiformats/multiaddr';
+import { withTimeout } from '../../base/timeout.js';
 import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { PeerId } from '../transport.js';
@@ -72,21 +73,18 @@ export class Circuits {
   private async relay(stream: Stream, source: Connection): Promise<void> {
     const from = duplexOf(stream);
     const { relay } = await import('./relay-hop.js');
-    const deadline = new AbortController();
-    const { signal } = deadline;
-    const cancel = this.deps.clock.timer(HANDSHAKE_MS, () => deadline.abort());
     const idOf = ({ remotePeer }: Connection) => remotePeer.toMultihash().bytes;
-    const openStop = (id: Uint8Array) =>
+    const openStop = (id: Uint8Array, signal: AbortSignal) =>
       this.admitted()
         .find((connection) => Buffer.compare(idOf(connection), id) === 0)
         ?.newStream(STOP_PROTOCOL, { signal, maxOutboundStreams: MAX_CIRCUITS })
         .then(duplexOf);
     try {
-      await relay(from, { source: idOf(source), openStop, signal });
+      await withTimeout(this.deps.clock, HANDSHAKE_MS, (signal) =>
+        relay(from, { source: idOf(source), openStop: (id) => openStop(id, signal), signal }),
+      );
     } catch (error) {
       this.deps.log.debug('a circuit ended', { peer: source.remotePeer.toString(), error: errorText(error) });
-    } finally {
-      cancel();
     }
   }
 

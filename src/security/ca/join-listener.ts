@@ -4,6 +4,7 @@
  */
 import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
+import { withTimeout } from '../../base/timeout.js';
 import type { Clock } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
 import { JoinError } from './token.js';
@@ -37,14 +38,12 @@ export async function withIncoming<T>(
   await once(server.listen(at), 'listening').catch((cause: unknown) => {
     throw new JoinError('failed', `cannot wait for a peer at port ${at.port}: ${errorText(cause)}`, { cause });
   });
-  const deadline = new AbortController();
-  const cancel = clock.timer(WAIT_MS, () => deadline.abort());
-  const next = async (): Promise<Socket> => {
-    while (!deadline.signal.aborted) {
+  const next = async (late: AbortSignal): Promise<Socket> => {
+    while (!late.aborted) {
       // The newest first: the peer has only one open at a time.
       const socket = waiting.pop();
       if (socket && !socket.destroyed) return socket;
-      if (!socket) await once(server, 'connection', { signal: deadline.signal }).catch(() => undefined);
+      if (!socket) await once(server, 'connection', { signal: late }).catch(() => undefined);
     }
     throw new JoinError(
       'failed',
@@ -53,9 +52,8 @@ export async function withIncoming<T>(
     );
   };
   try {
-    return await use(next);
+    return await withTimeout(clock, WAIT_MS, (late) => use(() => next(late)));
   } finally {
-    cancel();
     for (const socket of open) socket.destroy();
     await once(server.close(), 'close');
   }

@@ -1,5 +1,6 @@
 /** Peers, roles and partitions as they change, as reported by every peer that this browser reaches. */
 import { signal } from '@preact/signals';
+import { withTimeout } from '../../base/timeout.js';
 import type { PageClock } from '../page-clock.js';
 import { changesBetween } from '../model/cluster-changes.js';
 import { clusterState, type ClusterState, type Status } from '../model/cluster-state.js';
@@ -70,15 +71,13 @@ export class ClusterWatch {
   }
 
   private async askOne(url: string): Promise<Status | undefined> {
-    const patience = new AbortController();
-    const cancel = this.clock.timer(PATIENCE_MS, () => patience.abort());
     try {
-      return await this.api.jsonAt<Status>(url, '/skein/v1/status', patience.signal);
+      return await withTimeout(this.clock, PATIENCE_MS, (late) =>
+        this.api.jsonAt<Status>(url, '/skein/v1/status', late),
+      );
     } catch (error) {
       if (error instanceof ApiFailure) this.failure.value = error;
       return undefined;
-    } finally {
-      cancel();
     }
   }
 

@@ -3,6 +3,7 @@
  * the first other one that does replaces it, and readers continue there: all peers show the same revisions.
  */
 import { signal } from '@preact/signals';
+import { withTimeout } from '../../base/timeout.js';
 import type { PageClock } from '../page-clock.js';
 
 export interface Peer {
@@ -124,19 +125,12 @@ export class PeerConnection {
     this.tenure = new AbortController();
   }
 
-  private async ask(url: string, patienceMs = PATIENCE_MS): Promise<Known> {
-    const patience = new AbortController();
-    const cancel = this.deps.clock.timer(patienceMs, () => patience.abort());
-    try {
-      const response = await this.deps.fetch(`${url}/ui/peers`, {
-        signal: patience.signal,
-        cache: 'no-store',
-      } as RequestInit);
+  private ask(url: string, patienceMs = PATIENCE_MS): Promise<Known> {
+    return withTimeout(this.deps.clock, patienceMs, async (late) => {
+      const response = await this.deps.fetch(`${url}/ui/peers`, { signal: late, cache: 'no-store' } as RequestInit);
       if (!response.ok) throw new Error(`${url} answers ${response.status}`);
       return (await response.json()) as Known;
-    } finally {
-      cancel();
-    }
+    });
   }
 
   /** A frozen peer, or one behind a cut line, ends no connection. */

@@ -1,5 +1,6 @@
 /** What only nodes know, asked through `nodes/proxy` while the page is visible. */
 import { useEffect, useState } from 'preact/hooks';
+import { withTimeout } from '../../base/timeout.js';
 import { claimsFullness, metricsPathOf } from '../../api/summaries/volume-use.js';
 import { concurrently } from '../../base/concurrently.js';
 import { useApp } from '../app.js';
@@ -20,10 +21,7 @@ export function useAnswers<T>(
     const closed = new AbortController();
     const askOne = async (node: string) => {
       if (closed.signal.aborted || document.visibilityState !== 'visible') return;
-      const overdue = new AbortController();
-      const cancel = clock.timer(TIMEOUT_MS, () => overdue.abort());
-      const answer = await ask(api, node, overdue.signal).catch(() => undefined);
-      cancel();
+      const answer = await withTimeout(clock, TIMEOUT_MS, (late) => ask(api, node, late)).catch(() => undefined);
       if (!closed.signal.aborted) setAnswers((known) => new Map(known).set(node, answer));
     };
     const poll = async () => {

@@ -1,4 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
+import { withTimeout } from '../../base/timeout.js';
 import { useApp } from '../app.js';
 
 const TIMEOUT_MS = 10_000;
@@ -17,13 +18,10 @@ export function usePolled<T>(path: string, everyMs = 5_000): Polled<T> {
   useEffect(() => {
     const closed = new AbortController();
     const ask = async () => {
-      const overdue = new AbortController();
-      const cancel = clock.timer(TIMEOUT_MS, () => overdue.abort(new Error('the peer does not answer')));
-      const answer = await api.jsonAt<T>(url, path, overdue.signal).then(
+      const answer = await withTimeout(clock, TIMEOUT_MS, (late) => api.jsonAt<T>(url, path, late)).then(
         (value) => ({ value }),
         (failure: Error) => ({ failure }),
       );
-      cancel();
       if (!closed.signal.aborted) setLast({ path, ...answer });
     };
     const poll = async () => {

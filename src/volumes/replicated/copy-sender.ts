@@ -2,7 +2,8 @@
  * Sends snapshots to other machines, each as a delta from the newest one that both have. A machine is sent one snapshot
  * of a volume at a time. A transfer has no deadline: the call ends it when it stalls.
  */
-import { withTimeout, type Clock } from '../../base/clock.js';
+import type { Clock } from '../../base/clock.js';
+import { withTimeout } from '../../base/timeout.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Stored } from '../../api/object.js';
 import type { Node } from '../../api/types/core-v1.js';

@@ -6,7 +6,7 @@
  * challenge into it, and every later read shows that challenge, so the holder's right to write ends 8 s after it at the
  * latest.
  */
-import { withTimeout } from '../../base/clock.js';
+import { withTimeout } from '../../base/timeout.js';
 import { errorText } from '../../base/log.js';
 import { isReady } from '../../api/readiness.js';
 import { LEASES } from '../../api/resource.js';

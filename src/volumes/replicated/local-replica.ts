@@ -3,7 +3,8 @@
  * descend from goes to the trash first, so the volume and its snapshots on one disk always form a linear history.
  */
 import type { Readable } from 'node:stream';
-import { withTimeout, type Clock } from '../../base/clock.js';
+import type { Clock } from '../../base/clock.js';
+import { withTimeout } from '../../base/timeout.js';
 import { capacityOf } from '../../api/storage/claims.js';
 import { isBeingReclaimed } from '../../api/storage/reclaim.js';
 import type { Lease } from '../../api/types/coordination-v1.js';

@@ -2,7 +2,8 @@
  * A worker is in no majority, so it asks a peer to make the read that proves that it lives (see `liveness.ts`). The
  * peer begins that read after the request has arrived, and the worker counts from before it sent the request.
  */
-import { withTimeout, type Clock } from '../../base/clock.js';
+import type { Clock } from '../../base/clock.js';
+import { withTimeout } from '../../base/timeout.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Random } from '../../base/random.js';
 import { isReady } from '../../api/readiness.js';

@@ -1,6 +1,7 @@
 /** The data of the snapshots and clones that users ask for, on this machine. */
 import type { Readable } from 'node:stream';
-import { withTimeout, type Clock } from '../../base/clock.js';
+import type { Clock } from '../../base/clock.js';
+import { withTimeout } from '../../base/timeout.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Node, PersistentVolume } from '../../api/types/core-v1.js';
 import { workerIdOf } from '../../api/workers/nodes.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { withTimeout } from '../../../src/base/clock.js';
+import { withTimeout } from '../../../src/base/timeout.js';
 import { ManualClock } from '../../simulator/manual-clock.js';
 
 describe('withTimeout', () => {

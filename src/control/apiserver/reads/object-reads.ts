@@ -2,6 +2,7 @@
  * GET and LIST from this peer's replica. Without a version they are consistent: they wait for the sequencer's newest
  * acknowledged revision. Chunked lists continue on the snapshot they began with while it is remembered.
  */
+import { withTimeout } from '../../../base/timeout.js';
 import type { Cancel, Clock } from '../../../base/clock.js';
 import {
   ApiError,
@@ -136,17 +137,13 @@ export class ObjectReads {
       return;
     }
     if (store.revision >= revision) return;
-    const abort = new AbortController();
-    const cancel = clock.timer(this.limits.waitMs, () => abort.abort(new Error('timed out')));
     try {
-      await store.waitFor(revision, abort.signal);
+      await withTimeout(clock, this.limits.waitMs, (late) => store.waitFor(revision, late));
     } catch {
       throw new ApiError(504, 'Timeout', `Too large resource version: ${revision}, current: ${store.revision}`, {
         causes: [{ reason: 'ResourceVersionTooLarge', message: 'Too large resource version' }],
         retryAfterSeconds: 1,
       });
-    } finally {
-      cancel();
     }
   }
 

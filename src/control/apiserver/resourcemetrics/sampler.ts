@@ -2,6 +2,7 @@
  * Queries kubelets for their containers' usage on demand; nothing runs without a request. Results are cached for a
  * while, so that many callers cost no more than one; concurrent callers wait for the same round.
  */
+import { withTimeout } from '../../../base/timeout.js';
 import { concurrently } from '../../../base/concurrently.js';
 import type { Clock } from '../../../base/clock.js';
 import { sampleOf, usageBetween, type NodeSample, type NodeUsage, type StatsSummary } from './usage.js';
@@ -105,13 +106,9 @@ export class UsageSampler {
 
   private async sample(node: string): Promise<NodeSample> {
     const { maxBytes: bytes, timeoutMs } = this.options;
-    const late = new AbortController();
-    const cancel = this.deps.clock.timer(timeoutMs, () => late.abort(new Error(`no answer in ${timeoutMs} ms`)));
-    const asked = this.deps.kubelets.json(node, '/stats/summary?only_cpu_and_memory=true', {
-      bytes,
-      signal: late.signal,
-    });
-    const summary = await asked.finally(cancel);
+    const summary = await withTimeout(this.deps.clock, timeoutMs, (signal) =>
+      this.deps.kubelets.json(node, '/stats/summary?only_cpu_and_memory=true', { bytes, signal }),
+    );
     return sampleOf(node, this.deps.clock.monotonicMs(), summary as StatsSummary);
   }
 }

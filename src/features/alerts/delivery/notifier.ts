@@ -4,7 +4,8 @@
  */
 import type { Receiver } from '../../../api/alerts/receiver.js';
 import { backoffMs } from '../../../base/backoff.js';
-import { withTimeout, type Clock } from '../../../base/clock.js';
+import type { Clock } from '../../../base/clock.js';
+import { withTimeout } from '../../../base/timeout.js';
 import type { Logger } from '../../../base/log.js';
 import type { Batch } from '../ledger/due.js';
 import { isClusterGroup, MINUTE_MS } from '../../../api/problems/problem.js';

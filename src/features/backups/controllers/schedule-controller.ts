@@ -4,6 +4,7 @@
  * Both sides of a network partition run this. Adding to a repository is safe from anywhere; only the side with a
  * majority creates one, makes complete backups, or removes anything.
  */
+import { pollUntil } from '../../../base/poll.js';
 import type { Stored } from '../../../api/object.js';
 import { backupId, problemText, type Manifest, type Problem } from '../../../api/backups/catalog.js';
 import {
@@ -163,9 +164,7 @@ const failed = (error: unknown): Outcome => ({ result: 'Failed', message: errorT
 
 /** A majority that has returned, as by `skein peer remove --force`, confirms nothing in its first seconds. */
 async function majoritySettled({ actions, majority, clock }: BackupControllerDeps, signal: AbortSignal): Promise<void> {
-  const deadlineMs = clock.monotonicMs() + SETTLE_MS;
-  while (actions.hasMajority() && !majority.held() && clock.monotonicMs() < deadlineMs)
-    await clock.sleep(BUSY_MS, signal);
+  await pollUntil(clock, BUSY_MS, SETTLE_MS, () => !actions.hasMajority() || majority.held(), signal);
 }
 
 async function backUp(

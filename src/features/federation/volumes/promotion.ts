@@ -11,7 +11,8 @@ import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, STORAGECLASSES } from
 import { requestOf } from '../../../api/storage/claims.js';
 import { VOLUMESNAPSHOTS } from '../../../api/storage/snapshots.js';
 import type { PersistentVolumeClaim } from '../../../api/types/core-v1.js';
-import { withTimeout, type Clock } from '../../../base/clock.js';
+import type { Clock } from '../../../base/clock.js';
+import { withTimeout } from '../../../base/timeout.js';
 import type { Client } from '../../../client/client.js';
 import { readParameters, volumeFor } from '../../../volumes/local/provisioner.js';
 import type { DataScope, Pending } from '../protection/data.js';

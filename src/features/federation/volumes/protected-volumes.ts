@@ -1,5 +1,5 @@
 /** The volumes' part of `ProtectedData`, for one term of the `controllers` role. */
-import { withTimeout } from '../../../base/clock.js';
+import { withTimeout } from '../../../base/timeout.js';
 import { errorText } from '../../../base/log.js';
 import { ownValue } from '../../../base/own-value.js';
 import { uuid } from '../../../base/random.js';

@@ -1,5 +1,5 @@
 /** Keeps the copies of one namespace's volumes while this cluster is its standby. */
-import { withTimeout } from '../../../base/clock.js';
+import { withTimeout } from '../../../base/timeout.js';
 import { ownValue } from '../../../base/own-value.js';
 import { compareText } from '../../../base/text-order.js';
 import type { Stored } from '../../../api/object.js';

@@ -17,7 +17,7 @@ import { ANNOTATION, annotationOf, requestOf } from '../../../api/storage/claims
 import { POINT_CAUSES, pointSource, type ClaimPoints, type DataAction } from '../../../api/storage/points.js';
 import type { NamespacePoints, RewindTarget } from '../../../api/storage/points.js';
 import { trashIdOf } from '../../../api/storage/trash.js';
-import { withTimeout } from '../../../base/clock.js';
+import { withTimeout } from '../../../base/timeout.js';
 import { isRecord } from '../../../base/is-record.js';
 import { errorText } from '../../../base/log.js';
 import { NodeCallError } from '../../../client/node-calls/calls.js';

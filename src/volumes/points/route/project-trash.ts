@@ -7,7 +7,7 @@ import { isReady } from '../../../api/readiness.js';
 import { NAMESPACES, NODES, PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
 import { isUpstreamKubelet } from '../../../api/skein/node-kinds.js';
 import { isTrashRecord, type TrashRecord } from '../../../api/storage/trash.js';
-import { withTimeout } from '../../../base/clock.js';
+import { withTimeout } from '../../../base/timeout.js';
 import { isRecord } from '../../../base/is-record.js';
 import { NodeCallError } from '../../../client/node-calls/calls.js';
 import type { Scope } from './claims.js';

@@ -1,4 +1,5 @@
 /** Publishes the TXT records of DNS-01 challenges at the hosts' DNS providers, and removes them afterwards. */
+import { pollUntil } from '../../../../base/poll.js';
 import type { Clock } from '../../../../base/clock.js';
 import { inNetwork, parseAddress, requireNetwork } from '../../../../base/ip-address.js';
 import { errorText, type Logger } from '../../../../base/log.js';
@@ -88,19 +89,21 @@ export function dnsChallenges(
 
   async function awaitRecord({ provider, name, values }: ChallengeRecord, sinceMs: number): Promise<void> {
     let [hasAnswered, hasFailed] = [false, false];
-    while (clock.monotonicMs() - sinceMs < PROPAGATION_MS) {
+    const isOver = async () => {
       try {
-        if (await network.isPublished(provider, name, values)) return;
+        if (await network.isPublished(provider, name, values)) return true;
         hasAnswered = true;
       } catch (error) {
         if (!hasFailed) log.warn('could not check a DNS-01 record', { name, error: errorText(error) });
         hasFailed = true;
         // A name server that has responded without the record is worth waiting for.
-        if (!hasAnswered && clock.monotonicMs() - sinceMs >= UNCHECKED_MS) return;
+        if (!hasAnswered && clock.monotonicMs() - sinceMs >= UNCHECKED_MS) return true;
       }
-      await clock.sleep(POLL_MS, signal);
-    }
-    log.warn('a DNS-01 record was not seen on all name servers in time', { name });
+      return false;
+    };
+    const leftMs = sinceMs + PROPAGATION_MS - clock.monotonicMs();
+    if (!(await pollUntil(clock, POLL_MS, leftMs, isOver, signal)))
+      log.warn('a DNS-01 record was not seen on all name servers in time', { name });
   }
 
   return {

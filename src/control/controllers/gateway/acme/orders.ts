@@ -1,4 +1,5 @@
 /** Orders a certificate from an ACME server, answers its challenges, and stores the certificate or the failure. */
+import { pollUntil } from '../../../../base/poll.js';
 import { isAlreadyExists } from '../../../../api/errors.js';
 import { SECRETS, NODES, CONFIGMAPS } from '../../../../api/resource.js';
 import { rfc3339 } from '../../../../base/clock.js';
@@ -101,14 +102,11 @@ async function publish(deps: SharedDeps, options: AcmeOptions, answers: Readonly
     .map(stateOf)
     .filter(({ usable, withoutIngresses }) => usable && !withoutIngresses)
     .map(({ address }) => address);
-  const until = clock.monotonicMs() + PUBLISH_MS;
   await Promise.all(
     addresses.flatMap((address) =>
-      [...answers].map(async ([token, answer]) => {
-        while ((await options.probe(address, token)) !== answer && clock.monotonicMs() < until) {
-          await clock.sleep(PUBLISH_POLL_MS);
-        }
-      }),
+      [...answers].map(([token, answer]) =>
+        pollUntil(clock, PUBLISH_POLL_MS, PUBLISH_MS, async () => (await options.probe(address, token)) === answer),
+      ),
     ),
   );
 }
