@@ -54,6 +54,9 @@ export const FAULTS_UNKNOWN_TO_PREVIOUS = [
   'ImagesNotHeld',
 ] as const;
 
+/** A client of 0.5.0 refuses all that needs Buildah unless a node's answer to a build begins with this. */
+export const FIRST_BUILD_MESSAGE: object = { readsDockerfile: true };
+
 /** The manual of 0.5.0 names this context for scripts, so kubeconfigs have it once more. */
 export const SHARED_CONTEXT = 'kubernetes-admin@skein';
 

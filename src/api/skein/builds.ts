@@ -98,8 +98,6 @@ export const isBuildRequest = (value: unknown): value is BuildRequest => z.valid
 
 /** An empty message shows that the build goes on. */
 export interface BuildMessage {
-  /** The first message of a node that reads the Dockerfile. Release 0.4 sends none. */
-  readonly readsDockerfile?: true;
   readonly log?: string;
   readonly error?: string;
   readonly isBuilt?: true;

@@ -4,8 +4,6 @@ import { text } from 'node:stream/consumers';
 import { stripVTControlCharacters } from 'node:util';
 import * as z from 'zod/mini';
 import { poll } from '../../base/poll.js';
-import { beyondClassic, platformArgumentsIn } from '../../api/dockerfile/classic.js';
-import { parseDockerfile } from '../../api/dockerfile/parse.js';
 import { matching } from '../../api/node-calls/fields.js';
 import type { Repository } from '../../api/registry/names.js';
 import { REGISTRY_ROOT } from '../../api/registry/paths.js';
@@ -13,7 +11,6 @@ import {
   BUILD_LABEL,
   BUILDS_PREFIX,
   MAX_BUILD_LINE_BYTES,
-  optionBeyondClassic,
   type BuildMessage,
   type BuildRequest,
 } from '../../api/skein/builds.js';
@@ -86,13 +83,6 @@ export async function untilRunning(client: ProjectClient, clock: Clock, pod: Pod
   });
 }
 
-/** A node of release 0.4 gives the classic builder whatever it gets. */
-function refuseEarlierNode({ service, options, dockerfile }: BuildPlan, node: string): void {
-  const file = parseDockerfile(dockerfile);
-  const need = optionBeyondClassic(options) ?? beyondClassic(file) ?? platformArgumentsIn(file)[0];
-  if (need) throw new BuildFailed(`${service}: ${need} needs a newer release of skein on ${node}`);
-}
-
 /** The layers of the last build. They only save a transfer, so there are none if it cannot be read. */
 async function knownLayersOf(connection: HttpConnection, { path }: Repository): Promise<KnownLayers> {
   const read = async (name: string) =>
@@ -135,9 +125,7 @@ export async function buildBeside(
   try {
     const lines = new LeadingLines(answer, MAX_BUILD_LINE_BYTES);
     const next = async () => JSON.parse(await lines.line().finally(expect(SILENCE_MS))) as BuildMessage;
-    let message = await next();
-    if (!message.readsDockerfile) refuseEarlierNode(plan, node);
-    for (; !message.isBuilt; message = await next()) {
+    for (let message = await next(); !message.isBuilt; message = await next()) {
       if (message.error !== undefined)
         throw new BuildFailed(`${plan.service}: the build failed: ${stripVTControlCharacters(message.error)}`);
       log(stripVTControlCharacters(message.log ?? ''));

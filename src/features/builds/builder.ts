@@ -6,6 +6,7 @@
 import { PassThrough, Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { PODS } from '../../api/resource.js';
+import { FIRST_BUILD_MESSAGE } from '../../api/previous-release.js';
 import {
   BUILD_LABEL,
   buildRightsIn,
@@ -99,7 +100,7 @@ class Build {
     const silence = clock.interval(HEARTBEAT_MS, () => this.say({}));
     context.on('error', (error) => this.stop(errorText(error))).once('close', () => this.received.resolve());
     this.watchPod().catch((error: unknown) => this.stop(errorText(error)));
-    this.say({ readsDockerfile: true });
+    this.say(FIRST_BUILD_MESSAGE);
     try {
       this.builder = await this.chooseBuilder();
       const archive = await this.builder.build();

@@ -52,7 +52,7 @@ describe('the list of problems', () => {
   it('names the releases of a half-finished upgrade, and ignores upstream kubelets', () => {
     const nodes = [node('a', NEW), node('k', 'v1.34.0')];
     assert.deepEqual(found({ nodes }), []);
-    assert.equal(found({ nodes: [...nodes, node('b', OLD)] })[0]?.cause, 'It runs 0.2.0 or older on b; 0.3.0 on a.');
+    assert.equal(found({ nodes: [...nodes, node('b', OLD)] })[0]?.cause, 'It runs 0.3.0 on a; unnumbered on b.');
   });
 
   it('lowers a failover to a warning after an hour or when its machine is back, and says how to dismiss it', () => {
