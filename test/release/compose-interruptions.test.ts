@@ -131,7 +131,9 @@ describe('an interrupted deployment', function () {
     let clone: Awaited<ReturnType<typeof server.create>>;
     const runsOf = (version: string) => receiver.requests.filter(({ path }) => path === `/${version}`).length;
     function push(version: string): Promise<string> {
-      const migrate = { image: IMAGE, restart: 'no', command: `wget -qO- ${receiver.url}/${version}` };
+      // An update is not taken back once a new Job has run.
+      const job = version.startsWith('bad') ? 'one' : version;
+      const migrate = { image: IMAGE, restart: 'no', command: `wget -qO- ${receiver.url}/${job}` };
       return clone.push({ 'compose.yaml': composeFile({ ...servicesOf(version, '10s'), migrate }) });
     }
     const killRunner = () => kubectl('-n', 'git-bank', 'delete', 'pods', '--all', '--now');
@@ -154,7 +156,7 @@ describe('an interrupted deployment', function () {
       await killRunner();
       await ends('bank', commit, 'Failed');
       assert.match(await git(['logs', 'bank']), /Continuing the deployment/);
-      assert.deepEqual([await versions('bank'), await records('bank'), runsOf('bad')], ['one,one', [], 1]);
+      assert.deepEqual([await versions('bank'), await records('bank'), runsOf('one')], ['one,one', [], 1]);
     });
 
     it('is not tried again if it was being taken back', async () => {
@@ -163,7 +165,7 @@ describe('an interrupted deployment', function () {
       await killRunner();
       assert.match((await ends('bank', commit, 'Failed')).message ?? '', /^web: it exited with 1/);
       assert.doesNotMatch(await git(['logs', 'bank']), /^update deployment/m);
-      assert.deepEqual([await versions('bank'), await records('bank'), runsOf('bad-again')], ['one,one', [], 1]);
+      assert.deepEqual([await versions('bank'), await records('bank'), runsOf('one')], ['one,one', [], 1]);
     });
 
     it('is finished after an upgrade, which replaces only a runner of another release', async () => {
@@ -184,7 +186,7 @@ describe('an interrupted deployment', function () {
         await reaches('bank', 'two,one');
         assert.match(await renew(), /bank restarts with the new release/);
         await ends('bank', commit, 'Deployed');
-        assert.equal(await renew(), '');
+        assert.deepEqual([await versions('bank'), runsOf('two'), await renew()], ['two,two', 1, '']);
         await ends('bank', await push('three'), 'Deployed');
       } finally {
         client.close();
