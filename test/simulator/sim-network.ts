@@ -43,7 +43,7 @@ export interface SimNetworkOptions {
   readonly link?: Partial<LinkOptions>;
   /** The longest wait before peers that lost each other try again, in milliseconds; 1000 by default. */
   readonly redialMs?: number;
-  /** Peers that cannot reach each other connect through others; off by default, as between older builds. */
+  /** Peers that cannot reach each other connect through others; off by default. */
   readonly relays?: boolean;
   /** Bytes that may be under way to one peer before `send` refuses; 64 MiB by default. */
   readonly sendBufferBytes?: number;

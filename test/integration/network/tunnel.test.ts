@@ -215,7 +215,10 @@ describe('two machines on one private link', function () {
     add chain bridge cloud check { type filter hook forward priority 0; }
     add rule bridge cloud check ip saddr != 192.168.1.0/24 drop'`;
 
-  it('confirm the direct route with a probe', async () => {
+  it('confirm the direct route with a probe when they change from plain routes', async () => {
+    await sites.start('a', { mode: 'direct' });
+    await sites.start('b', { mode: 'direct' });
+    await sites.until('pods are connected', () => sites.fetches('a', 'b'));
     await sites.start('a');
     await sites.start('b');
     await sites.connected('a', 'b', 'direct');

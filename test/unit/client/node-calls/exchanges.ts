@@ -1,5 +1,5 @@
 /**
- * One exchange for each node method, as the clients and servers of release 400d1ee9 make it. Agents of that release run beside newer ones
+ * One exchange for each node method, as the clients and servers of release 400d1ee9 make it. Agents of two releases run beside each other
  * during an upgrade, so these requests and responses must never change. That release lacks the trash, and ignores `orOutdated` and the
  * headers of archives.
  */
