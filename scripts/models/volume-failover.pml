@@ -9,7 +9,7 @@
  * check: fail -DTHAW_BEFORE_WRITE  the next agent thaws the writers before it has removed that note
  * check: fail -DKEEP_ACCEPTANCE    an acceptance outlasts the holder's return
  *
- * Not modelled: groups, several copies, restored disks and earlier releases.
+ * Not modelled: groups, several copies and restored disks.
  */
 #define MAX_WRITES 3
 #define NONE 255

@@ -1,5 +1,5 @@
 /*
- * One owner record for a group of volumes (ADR 74; recordNameOf in src/api/storage/lease-notes.ts, and group-writer.ts in
+ * One owner record for a group of volumes (ADR 74; recordNameOf in src/api/storage/volume-groups.ts, and group-writer.ts in
  * src/volumes/replicated). volume-lease.pml checks a single Lease, which a settled group is. This model checks how
  * groups merge, split and lose a member.
  *
@@ -8,8 +8,9 @@
  * agent can pause or restart between any two steps while its writers run on, and after a reboot it takes its own Leases. Any node
  * may take an expired Lease, as it may when the holder's Node was deleted. One volume may be deleted.
  *
- * It asserts that the volumes of a pod always have one record, so that no failover takes only some of them, and that the
- * writer of a volume is named both by that record and by the volume's own Lease, on which earlier releases rely.
+ * It asserts that the volumes of a pod always have one record, so that no failover takes only some of them, that this is
+ * never a pointer, and that it names the writer of each. The migration from volume-mirrors.pml is not modelled: the random
+ * histories run it.
  *
  * Only runs with TIMED have a clock. In the others a Lease can be taken at any time, and writers are checked at each renewal.
  *
@@ -21,14 +22,13 @@
  * check: pass -DN=4 -DPART=5
  * check: pass -DN=4 -DPART=9
  * check: fail -DDISSOLVE         a group is dissolved in order to join another
- * check: fail -DNO_MIRROR        a pod gets a member before that member's Lease names the new holder
- * check: fail -DLATE_MIRROR      a former holder overwrites the mirror of a later term
- * check: fail -DN=2 -DTIMED -DLOUD_MIRROR    a mirror expires by its age, without a challenge
- * check: fail -DMEMBER_FIRST     a group links to the record before the record links to it
- * check: fail -DIGNORE_RECORD    a restarted agent renews a member's own Lease
- * check: fail -DTHAW_ALL         a renewal covers a member that links only to its former record, which can be deleted
- * check: fail -DUNSETTLED        a merge begins while links of the last split are left
- * check: fail -DN=4 -DPART=3 -DANY_ORDER    the mirrors are written in any order
+ * check: fail -DMEMBER_FIRST     a group names the record before the record lists it
+ * check: fail -DEARLY_POINTER    a member becomes a pointer before the record was written since it joined
+ * check: fail -DLATE_POINTER     a former holder reads a member's Lease again, and overwrites it
+ * check: fail -DNO_FALLBACK      during a split, a member names only its next record
+ * check: fail -DUNSETTLED        a merge begins while names of the last split are left
+ * check: fail -DANY_ORDER        a former record becomes a pointer before its members do
+ * check: fail -DONE_OWNER        a record is deleted with its own volume
  */
 #ifndef N
 #define N 3
@@ -51,8 +51,8 @@
 #define LAST(set) (HAS(set, 3) -> 3 : (HAS(set, 2) -> 2 : (HAS(set, 1) -> 1 : 0)))
 #define PART_OF(v) (HAS(PART, v) -> PART : REST)
 
-/* The links of a Lease include its own volume here. */
-typedef Lease { byte holder; byte term; byte links; bool isExpired; bool isQuiet }
+/* The links of a Lease are its own volume, the records that it names, and the later volumes that it lists. */
+typedef Lease { byte holder; byte term; byte links; bool isExpired; bool isQuiet; bool isPointer }
 Lease lease[4];
 byte exists = ALL;
 /* By volume, its record. It follows from the links. */
@@ -65,8 +65,7 @@ typedef Node {
   byte group;
   byte term;
   byte current;       /* the version that it last read or wrote is the newest */
-  byte due;           /* the mirrors that it has yet to write */
-  byte indirect;      /* the members that do not link to the record yet */
+  byte due;           /* the members whose Leases it has yet to write */
   byte runs;          /* a container has the volume */
   byte thawed         /* until the next tick */
 }
@@ -78,21 +77,32 @@ hidden byte u, v, w;
 #define IS_CURRENT HAS(me.current, ROOT)
 #define LINKS(from, to) HAS(lease[from].links, to)
 #define IS_FREE(one) (!TIMED || lease[one].holder == NOBODY || !lease[one].isQuiet && lease[one].isExpired)
+#define POINTS(one, to) (lease[one].isPointer && lease[one].links == BIT(one) + BIT(to))
 #ifdef UNSETTLED
-#define IS_SETTLED(one) (one >= N || lease[one].holder == self && record[one] == FIRST(PART_OF(one)))
+#define IS_SETTLED(one) (one >= N || lease[record[one]].holder == self && record[one] == FIRST(PART_OF(one)))
 #else
-#define IS_SETTLED(one) (one >= N || lease[one].holder == self && lease[one].links == PART_OF(one) && \
-  lease[one].term == lease[record[one]].term)
+#define IS_SETTLED(one) (one >= N || (one == FIRST(PART_OF(one)) -> \
+  lease[one].holder == self && lease[one].links == PART_OF(one) : POINTS(one, FIRST(PART_OF(one)))))
 #endif
-#ifdef LATE_MIRROR
-#define MAY_REWRITE(one) LINKS(one, ROOT)
+#ifdef LATE_POINTER
+#define MAY_READ_AGAIN true
 #else
-#define MAY_REWRITE(one) ((HAS(me.current, one) || LINKS(one, ROOT)) && lease[one].term <= me.term)
+#define MAY_READ_AGAIN IS_CURRENT
 #endif
-#ifdef NO_MIRROR
-#define IS_MIRRORED true
+#ifdef EARLY_POINTER
+#define MAY_SETTLE (me.step == surveyed || me.step == holding)
 #else
-#define IS_MIRRORED (me.due == 0)
+#define MAY_SETTLE (me.step == holding)
+#endif
+#ifdef NO_FALLBACK
+#define FALLBACK(one) ((me.group & PART_OF(one) & BIT(one) - 1) == 0 -> BIT(ROOT) : 0)
+#else
+#define FALLBACK(one) BIT(ROOT)
+#endif
+#ifdef ONE_OWNER
+#define IS_KEPT(one) false
+#else
+#define IS_KEPT(one) (lease[one].links >= BIT(one + 1))
 #endif
 #define LATEST_TERM (lease[0].term > lease[FIRST(REST)].term -> lease[0].term : lease[FIRST(REST)].term)
 
@@ -102,40 +112,39 @@ inline check() {
     for (u : 0 .. N - 1) {
       record[v] = (record[v] == v && u < v && LINKS(v, u) && LINKS(u, v) && LINKS(record[u], v) -> record[u] : record[v])
     }
-    assert(!HAS(exists, v) || record[v] == record[FIRST(PART_OF(v) & exists)]);
+    assert(!HAS(exists, v) || record[v] == record[FIRST(PART_OF(v) & exists)] && !lease[record[v]].isPointer);
     for (u : 0 .. 1) {
-      assert(!HAS(n[u].runs & n[u].thawed & exists, v) || lease[v].holder == u && lease[record[v]].holder == u)
+      assert(!HAS(n[u].runs & n[u].thawed & exists, v) || lease[record[v]].holder == u)
     }
   }
   skip
 }
 inline touch(one) { lease[one].isExpired = false; lease[one].isQuiet = false; n[1 - self].current = n[1 - self].current & ~BIT(one) }
-inline write(one, set) { w = one; lease[w].links = set; lease[w].holder = self; lease[w].term = me.term; touch(w) }
-inline mirror(one, set) {
-  write(one, set); me.due = me.due & ~BIT(w); me.current = me.current & ~BIT(w); me.indirect = me.indirect & ~BIT(w);
-#ifndef LOUD_MIRROR
+inline write(one, set) {
+  w = one; lease[w].links = set; lease[w].holder = self; lease[w].term = me.term; lease[w].isPointer = false; touch(w)
+}
+inline stand_by(one, set) {
+  write(one, set); me.due = me.due & ~BIT(w);
   lease[w].isQuiet = TIMED;
-#endif
   check()
+}
+inline point(one) {
+  write(one, BIT(w) | BIT(ROOT)); lease[w].holder = NOBODY; lease[w].term = 0; lease[w].isPointer = true;
+  me.due = me.due & ~BIT(w); check()
 }
 /* A pod gets the volumes as early as it can. */
 inline renew() {
-  write(ROOT, me.group); me.step = holding; me.thawed = me.thawed | me.group & ~me.indirect;
-  me.runs = me.runs | (IS_MIRRORED -> me.group : 0);
+  write(ROOT, me.group); me.step = holding; me.thawed = me.thawed | me.group; me.runs = me.runs | me.group;
   check(); me.thawed = (TIMED -> me.thawed : 0)
 }
-inline forget() { me.step = idle; me.group = 0; me.term = 0; me.current = 0; me.due = 0; me.indirect = 0 }
+inline forget() { me.step = idle; me.group = 0; me.term = 0; me.current = 0; me.due = 0 }
 inline survey(one) {
   forget(); me.step = surveyed; w = record[one]; me.term = lease[w].term;
-  for (v : 0 .. N - 1) { me.group = me.group | (record[v] == w -> BIT(v) : 0) }
   for (v : 0 .. N - 1) {
-#ifndef THAW_ALL
-    me.indirect = me.indirect | (HAS(me.group, v) && !LINKS(v, w) -> BIT(v) : 0);
-#endif
-    me.due = me.due | (v != w && HAS(me.group, v) &&
-      (lease[v].links != me.group || lease[v].holder != lease[w].holder || lease[v].term != me.term) -> BIT(v) : 0)
+    me.group = me.group | (record[v] == w -> BIT(v) : 0);
+    me.due = me.due | (v != w && record[v] == w && !POINTS(v, w) -> BIT(v) : 0)
   }
-  me.current = me.due | BIT(w)
+  me.current = me.group
 }
 
 proctype node(bit self) {
@@ -144,20 +153,20 @@ end:
   /* The agent restarts, or ends its renewals to read the Leases again. */
   :: d_step { (PART & exists) != 0 -> survey(FIRST(PART & exists)) }
   :: d_step { (REST & exists) != 0 -> survey(FIRST(REST & exists)) }
-#ifdef IGNORE_RECORD
-  :: d_step { HAS(exists, N - 1) -> survey(N - 1); me.group = BIT(N - 1) }
-#endif
 
   /* A challenge. */
   :: d_step { me.step == surveyed && IS_CURRENT && lease[ROOT].isQuiet -> touch(ROOT) }
   /* Taking is one write. */
   :: d_step { me.step == surveyed && IS_CURRENT && IS_FREE(ROOT) && me.term < MAX_TERM ->
-       me.runs = me.runs & ~me.group; me.term++; me.due = me.group - BIT(ROOT); renew() }
+       me.runs = me.runs & ~me.group; me.term++; renew() }
   :: d_step { (me.step == surveyed || me.step == holding) && IS_CURRENT && lease[ROOT].holder == self -> renew() }
-  :: d_step { me.step == holding && me.due != 0 && MAY_REWRITE(FIRST(me.due)) -> mirror(FIRST(me.due), me.group) }
+  /* Settling, and reading a member's Lease again after a write to it has failed. */
+  :: d_step { MAY_SETTLE && me.due != 0 && HAS(me.current, LAST(me.due)) -> point(LAST(me.due)) }
 #ifdef ANY_ORDER
-  :: d_step { me.step == holding && me.due != 0 && MAY_REWRITE(LAST(me.due)) -> mirror(LAST(me.due), me.group) }
+  :: d_step { MAY_SETTLE && me.due != 0 && HAS(me.current, FIRST(me.due)) -> point(FIRST(me.due)) }
 #endif
+  :: d_step { me.step != surveyed && me.due != 0 && MAY_READ_AGAIN && (lease[LAST(me.due)].links & me.group & BIT(LAST(me.due)) - 1) != 0 ->
+       me.current = me.current | BIT(LAST(me.due)) }
   /* Releasing and giving up are one write. */
   :: d_step { TIMED && me.step == holding && IS_CURRENT ->
        touch(ROOT); me.runs = me.runs & ~me.group; lease[ROOT].holder = NOBODY; me.thawed = me.thawed & ~me.group; forget() }
@@ -169,30 +178,34 @@ end:
   :: d_step { me.step == merging && HAS(me.current, FIRST(REST)) -> write(FIRST(REST), 0); check() }
 #endif
 #ifdef MEMBER_FIRST
-  :: d_step { me.step == merging && HAS(me.current, FIRST(REST)) -> me.step = joining; mirror(FIRST(REST), REST | 1) }
+  :: d_step { me.step == merging && HAS(me.current, FIRST(REST)) -> me.step = joining; stand_by(FIRST(REST), REST | 1) }
   :: d_step { me.step == joining && HAS(me.current, 0) -> write(0, ALL); forget(); check() }
 #else
   :: d_step { me.step == merging && HAS(me.current, 0) -> me.step = joining; write(0, ALL); check() }
-  :: d_step { me.step == joining && HAS(me.current, FIRST(REST)) -> mirror(FIRST(REST), REST | 1); forget() }
+  :: d_step { me.step == joining && HAS(me.current, FIRST(REST)) -> stand_by(FIRST(REST), REST | 1); forget() }
 #endif
   /* Splitting: the write to the record decides. */
   :: d_step { me.step == holding && me.due == 0 && (me.group & PART) != 0 && (me.group & REST) != 0 ->
        me.step = splitting; me.due = me.group - BIT(ROOT) }
-  :: d_step { me.step == splitting && me.due != 0 && MAY_REWRITE(LAST(me.due)) ->
-       mirror(LAST(me.due), me.group & PART_OF(w) | BIT(ROOT)) }
+  :: d_step { me.step == splitting && me.due != 0 && HAS(me.current, LAST(me.due)) ->
+       v = LAST(me.due); u = me.group & PART_OF(v) | FALLBACK(v); stand_by(v, u) }
   :: d_step { me.step == splitting && me.due == 0 && IS_CURRENT -> write(ROOT, me.group & PART_OF(w)); forget(); check() }
   od
 }
 
 inline delete(one) {
-  exists == ALL && one < N ->
+  exists == ALL && one < N && !IS_KEPT(one) ->
   exists = ALL - BIT(one); lease[one].links = 0; lease[one].holder = NOBODY; lease[one].term = 0; lease[one].isQuiet = true;
-  lease[one].isExpired = false; n[0].current = n[0].current & exists; n[1].current = n[1].current & exists; check()
+  lease[one].isExpired = false; lease[one].isPointer = false; n[0].current = n[0].current & exists; n[1].current = n[1].current & exists; check()
 }
 
 init {
   d_step {
-    for (v : 0 .. N - 1) { lease[v].links = PART_OF(v); lease[v].isQuiet = TIMED && v != FIRST(PART_OF(v)) }
+    for (v : 0 .. N - 1) {
+      lease[v].isPointer = v != FIRST(PART_OF(v));
+      lease[v].links = (lease[v].isPointer -> BIT(v) | BIT(FIRST(PART_OF(v))) : PART_OF(v));
+      lease[v].holder = (lease[v].isPointer -> NOBODY : 0)
+    }
     check()
   }
   atomic { run node(0); run node(1) }

@@ -38,7 +38,7 @@
  * check: fail -DDATA -DNODES=2 -DROLLBACK -DNO_HEAD      the holder does not compare its disk with the head
  * check: fail -DDATA -DNODES=2 -DROLLBACK -DSEND_FIRST   a snapshot is sent before the Lease records it
  *
- * Not modelled: clock drift, deleted Nodes and Leases, forced peer removal, memory images, older releases, and a read-only pool.
+ * Not modelled: clock drift, deleted Nodes and Leases, forced peer removal, memory images, and a read-only pool.
  * Groups are in volume-group.pml.
  */
 #define NOBODY 9

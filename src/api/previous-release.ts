@@ -4,6 +4,9 @@
  */
 import { SERVED_MINOR } from './features/gates.js';
 import { releaseOf, UNNAMED_RELEASE } from './features/version.js';
+import type { DeepReadonly } from './object.js';
+import { INSTANCE, LEAST_SNAPSHOT, MAX_GROUP, MEMBERS, QUIET, RECORD, UNFENCED } from './storage/lease-notes.js';
+import type { Lease } from './types/coordination-v1.js';
 import { annotatedList, COPIED_VOLUMES } from './skein/docker-annotations.js';
 import { wordsSecretOf } from './skein/hidden-words.js';
 import type { Container, PodTemplateSpec } from './types/core-v1.js';
@@ -108,14 +111,61 @@ export const showsCommands = (containers: readonly Container[]): boolean =>
 
 // Volumes.
 
-/** `<renewTime> <volumes>`: the other volumes with which this one agrees to share an owner. */
+type Noted = DeepReadonly<Lease> | undefined;
+
+/** `<renewTime> <volumes>`: all other volumes with which this one agrees to share an owner. */
 export const LINKS = 'volumes.skein.dev/links';
 /** The same volumes. The federation of 0.5.0 reads a volume's group here. */
-export const GROUP = 'volumes.skein.dev/group';
+const GROUP = 'volumes.skein.dev/group';
 
-/** 0.5.0 believes the links and the instance of a Lease only beside its `renewTime`. */
+/** 0.5.0 believes links only beside its `renewTime`. */
 export const groupNotes = (others: string, renewTime: string | undefined) => ({
   [GROUP]: others,
   [LINKS]: `${renewTime} ${others}`,
 });
-export const timedInstance = (instance: string, renewTime: string): string => `${instance} ${renewTime}`;
+
+/** The volumes in {@link LINKS}, sorted. */
+export function linksOf(lease: Noted): string[] {
+  const [, volumes = ''] = lease?.metadata.annotations?.[LINKS]?.split(' ', 2) ?? [];
+  return [...new Set(volumes.split(',', MAX_GROUP))].filter(Boolean).sort();
+}
+
+/** Whether a volume's Lease is as 0.5.0 writes it: members link to each other, and notes carry the `renewTime`. */
+export function isPreviousLayout(lease: Noted): boolean {
+  const notes = lease?.metadata.annotations ?? {};
+  return notes[LINKS] !== undefined || notes[INSTANCE]?.includes(' ') === true;
+}
+
+/** A node's level may be behind, so a group that has left that layout never returns to it. */
+export const keepsPreviousLayout = (level: number, records: readonly Noted[]): boolean =>
+  level < 2 &&
+  records.every(
+    (one) => isPreviousLayout(one) || ![INSTANCE, MEMBERS].some((note) => one?.metadata.annotations?.[note]),
+  );
+
+/** In that layout the marks of a held Lease have its least snapshot. */
+export function markedLeastOf(lease: Noted): string | undefined {
+  const notes = (isPreviousLayout(lease) && lease?.metadata.annotations) || {};
+  return notes[QUIET]?.split(' ')[1] ?? notes[UNFENCED];
+}
+
+/** A Lease that is about to be held, in that layout or without what is left of it. */
+export function inLayout(lease: Lease, volume: string, isPrevious: boolean): Lease {
+  const { [LINKS]: _links, [GROUP]: _group, ...all } = lease.metadata.annotations ?? {};
+  if (!isPrevious) return { ...lease, metadata: { ...lease.metadata, annotations: all } };
+  const { [MEMBERS]: members, [RECORD]: records, ...notes } = all;
+  const [time, least = ''] = [lease.spec?.renewTime, notes[LEAST_SNAPSHOT]];
+  const others = [...(records?.split(',') ?? []), ...(members?.split(' ').map((one) => one.split('=')[0]) ?? [])];
+  const annotations = {
+    ...notes,
+    [INSTANCE]: `${notes[INSTANCE]} ${time}`,
+    ...(QUIET in notes && { [QUIET]: `${time} ${least}` }),
+    ...(UNFENCED in notes && { [UNFENCED]: least }),
+    ...(others.length > 0 && groupNotes(others.join(), time)),
+  };
+  const owners = lease.metadata.ownerReferences?.filter(({ name }) => name === volume);
+  return { ...lease, metadata: { ...lease.metadata, annotations, ...(owners && { ownerReferences: owners }) } };
+}
+
+/** What a released Lease keeps of that layout. */
+export const GROUP_NOTES = [GROUP, LINKS];

@@ -1,8 +1,8 @@
 /** The replicated volumes that the loss of one machine would set back or destroy, for `skein status`. */
 import { isReady } from '../api/readiness.js';
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../api/resource.js';
-import { annotationOf, COPIES, writeLeaseName } from '../api/storage/claims.js';
-import { copyStateOf } from '../api/storage/current-copies.js';
+import { annotationOf, COPIES } from '../api/storage/claims.js';
+import { copyStateOf, ownerLeaseOf } from '../api/storage/current-copies.js';
 import type { Client } from '../client/client.js';
 import { columns } from './printers/columns.js';
 
@@ -28,7 +28,7 @@ export async function uncopiedVolumes(client: Pick<Client, 'list'>): Promise<Unc
   const ready = new Set(nodes.items.filter(isReady).map(({ metadata }) => metadata.name));
   return volumes.flatMap((volume) => {
     const { name } = volume.metadata;
-    const state = copyStateOf(volume, leaseNamed.get(writeLeaseName(name)), (node) => ready.has(node));
+    const state = copyStateOf(volume, ownerLeaseOf(name, leaseNamed), (node) => ready.has(node));
     if (!state || state.current.length > 0) return [];
     const claim = volume.spec?.claimRef;
     const named = claim ? { claim: `${claim.namespace}/${claim.name}` } : {};

@@ -1,6 +1,6 @@
 /**
- * On containerd, a pod's shared memory was once a directory in the machine's `/dev/shm`. A pod that has run since gets a
- * link to it in today's place. Removing the pod removes the link, and the next boot the directory.
+ * On containerd, a pod's shared memory was once a directory in the machine's `/dev/shm`. A pod that has run since gets
+ * a link to it in today's place. Removing the pod removes the link, and the next boot the directory.
  */
 import { mkdir, readdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -3,7 +3,7 @@
  * `scripts/release-check upgrade`, which names that release's main module in SKEIN_PREVIOUS_PROGRAM.
  */
 import assert from 'node:assert/strict';
-import { linksOf } from '../../src/api/storage/lease-notes.js';
+import { linksOf } from '../../src/api/previous-release.js';
 import { isQuiet } from '../../src/volumes/replicated/lease-plan.js';
 import { postgres } from '../chaos/postgres.js';
 import type { Json } from '../e2e/harness/api.js';

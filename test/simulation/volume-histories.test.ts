@@ -1,6 +1,7 @@
 /**
  * Seeded histories of faults around a replicated volume: see `volume-history.ts` for the faults and `volume-world.ts` for the invariants.
- * `SEED=N` replays one with a trace; `FIRST` and `SKEIN_HISTORY_SCALE` choose others.
+ * `SEED=N` replays one with a trace; `FIRST` and `SKEIN_HISTORY_SCALE` choose others. The seed also chooses
+ * the cluster's level, unless `LEVELS` is `level 1`, `level 2` or `switch`.
  */
 import assert from 'node:assert/strict';
 import { historyCount } from '../support/history-count.js';
@@ -18,6 +19,7 @@ const OUTCOMES = [
   'VolumeRolledBack',
   'VolumePoolFailed',
   'torn',
+  'migrated',
   'CopyDamaged',
   'VolumePodsMoved',
   'VolumeDataMissing',
@@ -58,7 +60,12 @@ describe('a replicated volume under faults', () => {
   it('keeps the volumes of each pod at one instant while their groups merge and split', async function () {
     this.timeout(60_000 + count * 1_000);
     for (let seed = first; seed < first + count / 20; seed++)
-      assert.deepEqual((await runRegroupingHistory(seed, SEED !== undefined)).problems, [], `SEED=${seed}`);
+      for (const levels of SEED ? [undefined] : (['level 1', 'level 2', 'switch'] as const))
+        assert.deepEqual(
+          (await runRegroupingHistory(seed, SEED !== undefined, levels)).problems,
+          [],
+          `SEED=${seed} LEVELS='${levels}'`,
+        );
   });
 
   for (const [worker, what, share] of [
@@ -74,7 +81,9 @@ describe('a replicated volume under faults', () => {
 
   it('survives the rare histories that once failed', async function () {
     this.timeout(120_000);
-    for (const seed of RARE) assert.deepEqual((await runVolumeHistory(seed)).problems, [], `SEED=${seed}`);
+    for (const seed of RARE)
+      for (const levels of ['level 1', 'level 2'] as const)
+        assert.deepEqual((await runVolumeHistory(seed, false, levels)).problems, [], `SEED=${seed} LEVELS='${levels}'`);
   });
 
   it('has the same history for the same seed', async () => {

@@ -4,7 +4,7 @@ import { nodesOfVolume } from '../../src/api/storage/claims.js';
 import { lastHolderOf } from '../../src/api/storage/current-copies.js';
 import { groupAt, leaseIn } from '../../src/volumes/replicated/groups.js';
 import { isUnfenced, LEASE_NAMESPACE, leaseNameOf, LINEAGE } from '../../src/volumes/replicated/lease-plan.js';
-import { LINKS } from '../../src/api/previous-release.js';
+import { isPreviousLayout, LINKS } from '../../src/api/previous-release.js';
 import { GIVE_UP } from '../../src/api/storage/lease-notes.js';
 import { DiskImage } from '../simulator/sim-snapshot-disk.js';
 import { SIM_VOLUME, VolumeMachine } from '../simulator/sim-volume-machine.js';
@@ -14,6 +14,14 @@ import { World } from './volume-world.js';
 /** After so long without a new fault, the cluster has done what it can. It is less than the minute after which copies are replaced anyway. */
 const CALM_MS = 45_000;
 
+/** The cluster stays at one level, or its level rises together with one of the faults. */
+export type Levels = 'level 1' | 'level 2' | 'switch';
+const LEVELS: readonly Levels[] = ['level 1', 'level 2', 'switch'];
+
+/** `LEVELS` sets them for all seeds. */
+const levelsOf = (seed: number): Levels =>
+  LEVELS.find((one) => one === process.env['LEVELS']) ?? LEVELS[Math.floor(seed / 3 + seed) % 3] ?? 'level 2';
+
 class History {
   private readonly images = new Map<string, DiskImage>();
   private readonly endings = new Set<() => void>();
@@ -21,7 +29,10 @@ class History {
   private readonly destroyed = new Set<string>();
   private changedMs = 0;
 
-  constructor(private readonly world: World) {}
+  constructor(
+    private readonly world: World,
+    private readonly levels: Levels,
+  ) {}
 
   /** The state of a machine in each fault is set when it begins and undone when it ends. */
   readonly faults: Readonly<Record<string, (machine: VolumeMachine) => void>> = {
@@ -98,11 +109,12 @@ class History {
         if (author !== machine) machine.isCutOff = false;
       };
     },
-    // A pod that joins two sets of volumes comes or goes. A single set loses its record, as it does under 0.3.0.
+    // A pod that joins two sets of volumes comes or goes. At level 1, a single set loses its links instead.
     regroup: (machine) => {
       const { world } = this;
       if (world.parts) return void (world.uses = world.uses ? undefined : world.parts);
       if (world.volumeNames.length < 2 || !machine.agent?.leases.isRenewed(SIM_VOLUME) || !machine.canWrite) return;
+      if (!world.api.all(LEASES).every(isPreviousLayout) || world.tally.has('level 2')) return;
       machine.killAgent();
       const views = world.volumeNames.map((name) => [name, leaseIn(groupAt(name, world.ownLeaseOf), name)] as const);
       for (const [name, lease] of views) {
@@ -170,6 +182,7 @@ class History {
       ][random.int(8)];
     const failover = random.int(12) === 0 ? 'manual' : 'automatic';
     const [peers, copies] = [[2, 3, 3, 3, 4][random.int(5)] ?? 3, random.int(4) === 0 ? 2 : 1];
+    world.level = this.levels === 'level 2' ? 2 : 1;
     // One container stands for all pods, so separate groups need their copies on the same machines.
     world.found(peers, world.parts ? 3 : copies, volumes, failover);
     // Each history favours a few kinds, so that rare combinations of them occur.
@@ -180,6 +193,7 @@ class History {
     if (world.parts) favoured.push('regroup', 'torn move', 'delete node');
     if (random.int(3) === 0) favoured.push('rest');
     if (world.hasPoints) this.endings.add(new PointUser(world).start());
+    const switchStep = this.levels === 'switch' ? random.int(5) : undefined;
     await clock.run(random.int(15_000));
     for (let step = 0; step < 7 && world.problems.length === 0; step++) {
       for (const one of world.machines)
@@ -193,11 +207,21 @@ class History {
       if (world.isCheap) await this.slowDown(holder ?? machine);
       world.note(kind, machine.label);
       this.changedMs = clock.monotonicMs();
+      if (step === switchStep) this.raiseLevel();
       this.faults[kind]?.(machine);
       await this.observe(machine, kind);
       if (world.lossy && random.int(3) === 0 && world.failOver()) await this.observe(machine, 'failover command');
     }
     if (world.problems.length === 0) await this.recover();
+  }
+
+  private raiseLevel(): void {
+    const { world } = this;
+    world.laggard = world.peers[world.random.int(world.peers.length + 1)];
+    this.later(() => (world.laggard = undefined));
+    world.clock.timer(world.random.int(15_000), () => {
+      world.raiseLevel().catch((error: unknown) => world.fail(`the migration failed: ${String(error)}`));
+    });
   }
 
   /** The next fault meets a link or a disk that has been slow for up to three minutes. */
@@ -350,35 +374,36 @@ class History {
   }
 }
 
-export const runVolumeHistory = (seed: number, isTraced = false): Promise<World> => run(new World(seed, isTraced));
+export const runVolumeHistory = (seed: number, isTraced = false, levels = levelsOf(seed)): Promise<World> =>
+  run(new World(seed, isTraced), levels);
 
 /** Volumes of the default class. In some groups, one member accepts a loss. */
 export function runLosslessHistory(seed: number, isTraced = false): Promise<World> {
   const lossy = [['wal'], ['base'], []][seed % 3];
-  return run(Object.assign(new World(seed, isTraced), { lossy, worker: ['a', 'b'][seed % 10] }));
+  return run(Object.assign(new World(seed, isTraced), { lossy, worker: ['a', 'b'][seed % 10] }), levelsOf(seed));
 }
 
 export const runSlowHistory = (seed: number, isTraced = false): Promise<World> =>
-  run(Object.assign(new World(seed, isTraced), { isCheap: true }));
+  run(Object.assign(new World(seed, isTraced), { isCheap: true }), levelsOf(seed));
 
 export const runPointHistory = (seed: number, isTraced = false): Promise<World> =>
-  run(Object.assign(new World(seed, isTraced), { hasPoints: true }));
+  run(Object.assign(new World(seed, isTraced), { hasPoints: true }), levelsOf(seed));
 
 /** The first holder is `a`, and the first copy is on `b`. */
 export const runWorkerHistory = (seed: number, worker: string, isTraced = false): Promise<World> =>
-  run(Object.assign(new World(seed, isTraced), { worker }));
+  run(Object.assign(new World(seed, isTraced), { worker }), levelsOf(seed));
 
 /** Two sets of volumes, whose groups merge and split. The names decide which Leases are the records. */
-export function runRegroupingHistory(seed: number, isTraced = false): Promise<World> {
+export function runRegroupingHistory(seed: number, isTraced = false, levels = levelsOf(seed)): Promise<World> {
   const world = new World(seed, isTraced);
   const others = [['base'], ['log'], ['base', 'cache'], ['base', 'log'], ['index', 'log']];
   world.parts = [[SIM_VOLUME, 'wal'], others[world.random.int(others.length)] ?? []];
   world.uses = world.random.int(2) === 0 ? world.parts : undefined;
-  return run(world);
+  return run(world, levels);
 }
 
-async function run(world: World): Promise<World> {
-  await new History(world).run();
+async function run(world: World, levels: Levels): Promise<World> {
+  await new History(world, levels).run();
   for (const machine of world.machines) machine.switchOff(true);
   const trashed = world.machines.reduce((sum, { image }) => sum + image.trash.length, 0);
   if (trashed > 0) world.note('trash');

@@ -1,4 +1,4 @@
-/** Disks that are lost after a move has taken the record of a pod's two volumes, and before it has written the mirror. */
+/** Disks that are lost after a move has taken the record of a pod's two volumes, and before its next write. */
 import assert from 'node:assert/strict';
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
 import { nodesOfVolume } from '../../src/api/storage/claims.js';
@@ -9,11 +9,13 @@ import { DiskImage, type Content } from '../simulator/sim-snapshot-disk.js';
 import type { VolumeMachine } from '../simulator/sim-volume-machine.js';
 import { World } from './volume-world.js';
 
-for (const [moved, left] of [
-  ['data', 'wal'],
-  ['wal', 'data'],
+for (const [level, moved, left] of [
+  [1, 'data', 'wal'],
+  [1, 'wal', 'data'],
+  [2, 'data', 'wal'],
+  [2, 'wal', 'data'],
 ] as const) {
-  describe(`a move from a to b that asks for ${moved} and ends with its first write`, function () {
+  describe(`a move from a to b that asks for ${moved} and ends with its first write, at level ${level}`, function () {
     this.timeout(60_000);
     let world: World;
     let a: VolumeMachine, b: VolumeMachine, c: VolumeMachine;
@@ -25,7 +27,7 @@ for (const [moved, left] of [
 
     /** Leaves b switched off, and no pod. */
     async function interrupt(copies = 1): Promise<void> {
-      world = new World(1);
+      world = Object.assign(new World(1), { level });
       world.found(3, copies, [moved, left]);
       [a, b, c] = world.machines as [VolumeMachine, VolumeMachine, VolumeMachine];
       await world.clock.run(20_000);
@@ -36,7 +38,7 @@ for (const [moved, left] of [
       b.acquire(moved);
       await until('b has taken one', () => holders()[0] === 'b');
       b.switchOff(true);
-      assert.deepEqual([holders(), lastHolderOf(world.ownLeaseOf('wal'))], [['b', 'b'], 'a']);
+      assert.deepEqual([holders(), lastHolderOf(world.ownLeaseOf('wal'))], [['b', 'b'], level === 1 ? 'a' : undefined]);
     }
 
     function bootWith(machine: VolumeMachine, image = old.get(machine)?.copy()): void {

@@ -2,13 +2,15 @@
  * A cluster around one replicated volume and its pod, and the invariants of that volume. The replication code is the real one. The store,
  * node lifecycle and scheduler are reduced to what it sees of them. Nothing refuses a clone here, as if the mesh had not noticed it.
  */
-import { LEASES, NODES, PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
+import { CONFIGMAPS, LEASES, NODES, PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
+import { LEVEL_NAME, LEVEL_NAMESPACE } from '../../src/api/skein/cluster-level.js';
 import { formatMaintenance, isShuttingDown, MAINTENANCE, SHUTTING_DOWN } from '../../src/api/skein/maintenance.js';
+import { isConflict, isNotFound } from '../../src/api/errors.js';
 import { isReady } from '../../src/api/readiness.js';
 import { commonCopies, COPIES, SKEIN_DRIVER } from '../../src/api/storage/claims.js';
 import { copyStateOf, lastHolderOf } from '../../src/api/storage/current-copies.js';
 import { reportsOf } from '../../src/api/storage/holder-reports.js';
-import { linksOf, recordNameOf } from '../../src/api/storage/lease-notes.js';
+import { isPointer, membersOf, recordNameOf } from '../../src/api/storage/volume-groups.js';
 import { MAX_LOSS } from '../../src/api/storage/max-loss.js';
 import { failoverPatch, pendingFailovers } from '../../src/api/storage/pending-failovers.js';
 import type { Lease } from '../../src/api/types/coordination-v1.js';
@@ -18,6 +20,8 @@ import { COPIES_LABEL, WORKER_KUBELET } from '../../src/api/workers/nodes.js';
 import { rfc3339 } from '../../src/base/clock.js';
 import { silentLogger, type Logger } from '../../src/base/log.js';
 import { seededRandom } from '../../src/base/random.js';
+import { objects as groupMigration } from '../../src/migrations/0024-volume-groups.js';
+import { readObjects } from '../../src/migrations/objects.js';
 import {
   finalSnapshotOf,
   INSTANCE,
@@ -70,6 +74,9 @@ export class World implements VolumeWorld {
   parts: (readonly string[])[] | undefined;
   /** This node is labelled as a worker and is in no view. It still counts towards the majority. */
   worker: string | undefined;
+  /** The level at which the cluster is founded. */
+  level = 2;
+  laggard: string | undefined;
   notReadyMs = NOT_READY_MS;
   isManual = false;
   /** The volumes whose class accepts a loss. All, unless given. */
@@ -122,6 +129,10 @@ export class World implements VolumeWorld {
   found(peers: number, copies: number, volumeNames = [SIM_VOLUME], failover = 'automatic'): void {
     this.volumeNames = volumeNames;
     this.isManual = failover === 'manual';
+    this.api.seed(CONFIGMAPS, {
+      metadata: { namespace: LEVEL_NAMESPACE, name: LEVEL_NAME },
+      data: { level: String(this.level) },
+    });
     for (const name of volumeNames) {
       const loss = (this.lossy ?? volumeNames).includes(name) && { [MAX_LOSS]: '60' };
       this.api.seed(PERSISTENTVOLUMES, {
@@ -140,6 +151,36 @@ export class World implements VolumeWorld {
     const [first] = this.machines;
     if (first) for (const name of volumeNames) first.imageOf(name).volume = written(undefined, 'empty');
     this.clock.interval(1_000, () => this.tick());
+  }
+
+  /** The migration runs until it has nothing left to do, and the level then rises. It is slow, and is killed at times. */
+  async raiseLevel(): Promise<void> {
+    const { api, clock, random } = this;
+    const pause = async () => {
+      do await clock.sleep(random.int(random.int(4) === 0 ? 5_000 : 50));
+      while (!this.isQuorate);
+    };
+    await pause();
+    this.note('level 2');
+    const announce = () => api.patch(CONFIGMAPS, LEVEL_NAMESPACE, LEVEL_NAME, 'merge', { data: { level: '2' } });
+    // Another peer may have finished first.
+    if (random.int(3) === 0) await announce();
+    for (;;) {
+      const changes = groupMigration.plan(await readObjects(api, groupMigration));
+      if (changes.length === 0) break;
+      try {
+        for (const { resource, object } of changes) {
+          await pause();
+          await api.update(resource, object);
+          this.note('migrated', object.metadata.name);
+          if (random.int(4) === 0) break;
+        }
+      } catch (error) {
+        if (!isConflict(error) && !isNotFound(error)) throw error;
+      }
+    }
+    await pause();
+    await announce();
   }
 
   join(): void {
@@ -343,6 +384,20 @@ export class World implements VolumeWorld {
     return pending.length > 0;
   }
 
+  /** What the garbage collector does. */
+  collectLeases(): void {
+    const { api } = this;
+    for (const { metadata } of api.all(LEASES)) {
+      const { name, resourceVersion, ownerReferences: owners = [] } = metadata;
+      const ownerReferences = owners.filter(({ uid }) =>
+        api.all(PERSISTENTVOLUMES).some((one) => one.metadata.uid === uid),
+      );
+      if (ownerReferences.length === owners.length) continue;
+      if (ownerReferences.length === 0) void api.delete(LEASES, LEASE_NAMESPACE, name);
+      else void api.patch(LEASES, LEASE_NAMESPACE, name, 'merge', { metadata: { resourceVersion, ownerReferences } });
+    }
+  }
+
   deletePod(): void {
     if (this.api.all(PODS).length > 0) void this.api.delete(PODS, 'default', 'db-0', { gracePeriodSeconds: 0 });
   }
@@ -370,11 +425,15 @@ export class World implements VolumeWorld {
     }
     if (lease.kind !== 'Lease') return;
     // A former holder may remove the annotation with which it was given up.
-    if (lastHolderOf(lease) !== machine.name) return;
+    if (lastHolderOf(lease) !== machine.name && !isPointer(lease)) return;
     const owners = this.api
       .all(LEASES)
-      .map((one) => [one.spec?.holderIdentity, one.spec?.leaseTransitions, linksOf(one).length].join());
+      .filter((one) => !isPointer(one))
+      .map((one) => [one.spec?.holderIdentity, one.spec?.leaseTransitions, membersOf(one).length].join());
     if (this.onTorn && new Set(owners).size > 1) this.clock.timer(0, () => this.onTorn?.(machine));
+    for (const name of this.volumeNames)
+      if (isPointer(this.leaseOf(name))) this.fail(`${machine.label} left volume ${name} without a record`);
+    if (isPointer(lease)) return;
     for (const name of this.volumeNames)
       if (recordNameOf(name, this.ownLeaseOf) === volumeOfLease(lease.metadata.name ?? ''))
         this.onOwnerWrite(machine, name, lease);
@@ -498,7 +557,9 @@ export class World implements VolumeWorld {
     // A machine may edit an annotation of a Lease that its clone holds.
     const namesIt = (one: string) =>
       this.lastLeases.get(one)?.metadata.annotations?.[INSTANCE]?.startsWith(`${label}-`) ?? true;
-    const isOwner = this.volumeNames.every((one) => this.lastAuthors.get(one) === machine && namesIt(one));
+    const isOwner = this.volumeNames.every(
+      (one) => this.lastAuthors.get(one) === machine && namesIt(one) && this.ownLeaseOf(one),
+    );
     const mayRunOn = !(this.leaving.has(machine) && machine.isPaused);
     if (how === 'killed' && isOwner && mayRunOn && !this.tally.has('full disk') && !this.tally.has('hung pool'))
       this.fail(`${label} was killed although the Lease was still its own`);

@@ -71,6 +71,7 @@ class Holder {
         onPaused: () => undefined,
         onFenced: () => undefined,
         ensureDeadline: () => Promise.resolve(),
+        level: { current: 2 },
         ownerOf: () => undefined,
         discard: async () => {
           await clock.sleep(50);

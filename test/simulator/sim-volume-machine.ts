@@ -3,7 +3,7 @@
  * and its guard outlive the agent, as the real ones do. A clone is a second machine of the same name.
  */
 import { serviceUnavailable, timeout } from '../../src/api/errors.js';
-import { NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
+import { CONFIGMAPS, NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
 import type { Cancel, Clock } from '../../src/base/clock.js';
 import type { Logger } from '../../src/base/log.js';
 import { noMetrics } from '../../src/base/metrics.js';
@@ -48,6 +48,8 @@ export interface VolumeWorld {
   fail(problem: string): void;
   /** The node that asks the others for its proofs. */
   readonly worker: string | undefined;
+  /** The node that has yet to hear that the cluster's level has risen. */
+  readonly laggard?: string | undefined;
   logOf(machine: VolumeMachine): Logger;
   hasMajority(machine: VolumeMachine): boolean;
   /** The names of the machines that reach each other. */
@@ -97,7 +99,7 @@ export class VolumeMachine {
   isUnreadable = false;
   /** The pool has no room for copies. */
   isCrowded = false;
-  /** False stands for a cluster that has older releases: its Leases are renewed by writes. */
+  /** Without that, its Leases are renewed by writes. */
   confirmsReads = true;
   /** What the machine last heard from the cluster. */
   wantsPod = false;
@@ -422,7 +424,7 @@ export class VolumeMachine {
    */
   private connect(clock: PeerClock): Client {
     const { world } = this;
-    const { api, random } = world;
+    const [{ api, random }, name] = [world, this.name];
     const caughtUp = async () => {
       while (this.agent?.clock !== clock || !this.isAwake || !world.isCurrent(this)) await clock.sleep(500);
     };
@@ -455,6 +457,7 @@ export class VolumeMachine {
       async *watch(resource, options) {
         for await (const event of api.watch(resource, options)) {
           await caughtUp();
+          while (resource.resource === CONFIGMAPS.resource && world.laggard === name) await clock.sleep(500);
           yield event as never;
         }
       },

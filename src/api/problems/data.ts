@@ -11,8 +11,8 @@ import { isReady } from '../readiness.js';
 import { CONFIGMAPS, LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../resource.js';
 import { SALVAGE_NOTE } from '../skein/salvage.js';
 import { SET_ASIDE_NOTE } from '../skein/set-aside.js';
-import { COPY_TOO_SLOW, writeLeaseName } from '../storage/claims.js';
-import { copyStateOf } from '../storage/current-copies.js';
+import { COPY_TOO_SLOW } from '../storage/claims.js';
+import { copyStateOf, ownerLeaseOf } from '../storage/current-copies.js';
 import { claimSourceOf, MAX_LOSS_ANNOTATION, maxLossSecondsOf } from '../storage/max-loss.js';
 import type { Stored } from '../object.js';
 import type { PersistentVolume } from '../types/core-v1.js';
@@ -58,7 +58,7 @@ export function copyProblems({ list, missing }: World): Problem[] {
     }),
   );
   return list(PERSISTENTVOLUMES).flatMap((volume) => {
-    const lease = leases.get(writeLeaseName(volume.metadata.name));
+    const lease = ownerLeaseOf(volume.metadata.name, leases);
     const state = copyStateOf(volume, lease, (node) => ready.has(node));
     const lag = slow.get(volume.spec?.claimRef?.uid ?? '');
     if (lag !== undefined && state?.isHeld && ready.has(state.writer))

@@ -7,8 +7,9 @@ import type { Lease } from '../types/coordination-v1.js';
 import type { PersistentVolume } from '../types/core-v1.js';
 import { annotationOf, COPIES, nodesOfVolume, SKEIN_DRIVER, soundHomesOf, writeLeaseName } from './claims.js';
 import { reportsOf, type HolderReport } from './holder-reports.js';
-import { copiedAtOf, isUnchanged, recordNameOf } from './lease-notes.js';
+import { copiedAtOf, isUnchanged } from './lease-notes.js';
 import { isBeingReclaimed } from './reclaim.js';
+import { recordNameOf } from './volume-groups.js';
 
 /** On the write Lease of a volume that was released: the node that held it. */
 export const LAST_HOLDER = 'volumes.skein.dev/last-holder';
@@ -51,7 +52,7 @@ export interface CopyState {
 
 /**
  * Undefined for the volumes of other drivers, and for those that are being reclaimed.
- * @param lease see {@link ownerLeaseOf}. A member's own Lease will do for all but the instants of the copies.
+ * @param lease see {@link ownerLeaseOf}.
  */
 export function copyStateOf(
   volume: DeepReadonly<PersistentVolume>,

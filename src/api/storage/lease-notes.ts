@@ -1,9 +1,24 @@
 /** What the holder of a volume's write Lease tells others in its annotations, and how it is read. Pure. */
 import { rfc3339 } from '../../base/rfc3339.js';
 import type { DeepReadonly } from '../object.js';
-import { LINKS } from '../previous-release.js';
 import type { Lease } from '../types/coordination-v1.js';
 
+/** The boot of the machine that wrote this version. */
+export const INSTANCE = 'volumes.skein.dev/instance';
+/** The holder does not renew the Lease by writes (see `liveness.ts`). */
+export const QUIET = 'volumes.skein.dev/quiet';
+/**
+ * While the Lease is held, the oldest snapshot from which another machine may take over. Anything newer goes to the
+ * trash when one does.
+ */
+export const LEAST_SNAPSHOT = 'volumes.skein.dev/least-snapshot';
+/**
+ * `VOLUME=LINEAGE` for each other volume of the group, separated by spaces. The last term of each lineage has the head
+ * of the record's own.
+ */
+export const MEMBERS = 'volumes.skein.dev/members';
+/** On the Lease of a member: the volume that has its group's record. */
+export const RECORD = 'volumes.skein.dev/record';
 /** `NODE=TIME` for each copy: it has all that was written before then. */
 export const COPIED_AT = 'volumes.skein.dev/copied-at';
 /** Nothing was written to the volume after the times in {@link COPIED_AT}, when its holder last looked. */
@@ -48,45 +63,6 @@ const listOf = (lease: Noted, note: string): string[] =>
   lease?.metadata.annotations?.[note]?.split(',', MAX_GROUP).filter((one) => one !== '') ?? [];
 
 export const isTorn = (lease: Noted): boolean => listOf(lease, TORN_FROM).length > 0;
-
-/** Resolving a group asks each of its Leases many times. */
-const parsedLinks = new WeakMap<object, readonly string[]>();
-
-/** The volumes in {@link LINKS}, sorted. */
-export function linksOf(lease: Noted): readonly string[] {
-  const note = lease?.metadata.annotations?.[LINKS];
-  if (!lease || !note) return [];
-  const known = parsedLinks.get(lease);
-  if (known) return known;
-  const [, volumes = ''] = note.split(' ', 2);
-  const links = [...new Set(volumes.split(',', MAX_GROUP))].filter((one) => one !== '').sort();
-  parsedLinks.set(lease, links);
-  return links;
-}
-
-/**
- * The volume whose Lease says who owns this one. A volume shares the record of the first volume before it by name to
- * which it links, provided that this volume and its record link back. Otherwise its own Lease is a record.
- *
- * So nobody gains a say over a volume by naming it, a record takes its members along when it joins another, and volumes
- * that link to each other stay a group when their record drops them or is deleted.
- */
-export function recordNameOf(volume: string, leaseOf: (volume: string) => Noted): string {
-  if (linksOf(leaseOf(volume)).every((one) => one > volume)) return volume;
-  const records = new Map<string, string>();
-  const resolve = (name: string): string => {
-    const known = records.get(name);
-    // Only forged links lead through more Leases.
-    if (known !== undefined || records.size > 2 * MAX_GROUP) return known ?? name;
-    records.set(name, name);
-    const linksBack = (one: string) => linksOf(leaseOf(one)).includes(name);
-    const first = linksOf(leaseOf(name)).find((one) => one < name && linksBack(one) && linksBack(resolve(one)));
-    const record = first === undefined ? name : resolve(first);
-    records.set(name, record);
-    return record;
-  };
-  return resolve(volume);
-}
 
 /** By node, in milliseconds by the writer's clock. */
 export function copiedAtOf(lease: Noted): ReadonlyMap<string, number> {

@@ -7,14 +7,14 @@ import { NoteReader, noteWarning } from '../../api/backups/archive-note.js';
 import { volumeFile } from '../../api/backups/catalog.js';
 import { BACKUP_ANNOTATION } from '../../api/backups/resources.js';
 import { fromFirst, OUTDATED_COPY_HEADER, sourcesOf, type VolumeSource } from '../../api/backups/volume-sources.js';
-import { isNotFound } from '../../api/errors.js';
 import { NODE_METHODS } from '../../api/node-calls/methods.js';
 import { keyOf, type Stored } from '../../api/object.js';
-import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
+import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
 import { claimGroups } from '../../api/storage/claim-groups.js';
-import { nodesOfVolume, boundVolumeOf, isFullyBound, SKEIN_DRIVER, writeLeaseName } from '../../api/storage/claims.js';
+import { nodesOfVolume, boundVolumeOf, isFullyBound, SKEIN_DRIVER } from '../../api/storage/claims.js';
 import { lastHolderOf } from '../../api/storage/current-copies.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
+import { readOwner } from '../../client/volume-owner.js';
 import { earlierPassphrase } from '../backups/passphrase.js';
 import { loadPath } from '../backups/path-files.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
@@ -219,11 +219,8 @@ async function claimsOf(client: HttpClient) {
   return claims.items.map((claim) => ({ claim, volume: boundVolumeOf(claim, (name) => byName.get(name)) }));
 }
 
-const leaseOf = (client: HttpClient, { metadata }: Stored<PersistentVolume>) =>
-  client.get(LEASES, 'kube-system', writeLeaseName(metadata.name)).catch((error: unknown) => {
-    if (!isNotFound(error)) throw error;
-    return undefined;
-  });
+const leaseOf = async (client: HttpClient, { metadata }: Stored<PersistentVolume>) =>
+  (await readOwner(client, metadata.name)).record;
 
 /** The machine that has the volume itself: of those with copies the one that writes to it, or did last. */
 const machineOf = async (client: HttpClient, volume: Stored<PersistentVolume>) =>

@@ -1,7 +1,7 @@
 /** What is left of a machine after it has lost its membership, and which Node is that machine's. Pure. */
 import { keyOf } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
-import { nodesOfVolume, writeLeaseName } from '../../api/storage/claims.js';
+import { nodesOfVolume } from '../../api/storage/claims.js';
 import { copyStateOf, ownerLeaseOf } from '../../api/storage/current-copies.js';
 import { acceptedCopiesOf, isTorn, mayLackWrites } from '../../api/storage/lease-notes.js';
 import { claimSourceOf, maxLossSecondsOf } from '../../api/storage/max-loss.js';
@@ -35,7 +35,7 @@ export function machineOf(
 export function volumesOn({ volumes, leases }: ClusterVolumes, node: string): string[] {
   const byName = new Map(leases.map((lease) => [lease.metadata.name, lease]));
   return volumes.flatMap((volume) => {
-    const state = copyStateOf(volume, byName.get(writeLeaseName(volume.metadata.name)), () => true);
+    const state = copyStateOf(volume, ownerLeaseOf(volume.metadata.name, byName), () => true);
     return state && (state.writer === node || nodesOfVolume(volume).includes(node)) ? [volume.metadata.name] : [];
   });
 }
@@ -57,10 +57,10 @@ export function remainsOf(cluster: ClusterVolumes, node: string, affected: reado
   const claims = claimSourceOf(cluster.claims ?? []);
   const warnings: string[] = [];
   for (const volume of cluster.volumes.filter(({ metadata }) => affected.includes(metadata.name))) {
-    const state = copyStateOf(volume, leases.get(writeLeaseName(volume.metadata.name)), (one) => ready.has(one));
+    const record = ownerLeaseOf(volume.metadata.name, leases);
+    const state = copyStateOf(volume, record, (one) => ready.has(one));
     if (!state) continue;
     const what = describeVolume(volume);
-    const record = ownerLeaseOf(volume.metadata.name, leases);
     const needsConsent =
       isTorn(record) ||
       (mayLackWrites(record) && acceptedCopiesOf(record).length === 0 && maxLossSecondsOf(volume, claims) === 0);

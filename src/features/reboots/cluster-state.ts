@@ -1,7 +1,8 @@
 /** The state of the cluster from which reboots are decided, as of one revision of this peer's replica. */
 import { controllerOf, type KubeObject, type Stored } from '../../api/object.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
-import { isCopiedSlowly, writeLeaseName } from '../../api/storage/claims.js';
+import { isCopiedSlowly } from '../../api/storage/claims.js';
+import { ownerLeaseOf } from '../../api/storage/current-copies.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
 import type { Clock } from '../../base/clock.js';
@@ -61,11 +62,10 @@ export function readClusterState(deps: ClusterStateDeps): ClusterState {
   const tenants = new TenantWork(deps, 'reboots');
   const lists = { pods: sealed(replica.list(PODS)) };
   const voters = replica.view?.voters ?? [];
-  const leaseOf = (volume: Stored<PersistentVolume>) => {
-    const name = writeLeaseName(nameOf(volume));
-    return replica.get({ group: 'coordination.k8s.io', resource: 'leases', namespace: 'kube-system', name }) as
+  const get = (name: string) =>
+    replica.get({ group: 'coordination.k8s.io', resource: 'leases', namespace: 'kube-system', name }) as
       Lease | undefined;
-  };
+  const leaseOf = (volume: Stored<PersistentVolume>) => ownerLeaseOf(nameOf(volume), { get });
   const claimOf = ({ spec }: PersistentVolume) => {
     const { namespace = '', name = '' } = spec?.claimRef ?? {};
     const { group, resource } = PERSISTENTVOLUMECLAIMS;

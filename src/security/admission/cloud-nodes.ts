@@ -12,7 +12,8 @@ import {
   UNINITIALIZED_TAINT,
 } from '../../api/cloud-nodes.js';
 import { forbidden } from '../../api/errors.js';
-import { nodesOfVolume, SKEIN_DRIVER, writeLeaseName } from '../../api/storage/claims.js';
+import { nodesOfVolume, SKEIN_DRIVER } from '../../api/storage/claims.js';
+import { ownerLeaseOf } from '../../api/storage/current-copies.js';
 import { soleHolderOf } from '../../api/storage/sole-copies.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../api/types/core-v1.js';
@@ -36,9 +37,8 @@ function handOver(node: Node, old: Node | undefined): void {
 
 /** Volumes whose newest data only this node has: it has the only current copy, or was writing. */
 function volumesAtRisk(node: string, lookups: AdmissionLookups): string[] {
-  const isWriter = (name: string) =>
-    (lookups.get('coordination.k8s.io', 'leases', 'kube-system', writeLeaseName(name)) as Lease | undefined)?.spec
-      ?.holderIdentity === node;
+  const get = (name: string) => lookups.get('coordination.k8s.io', 'leases', 'kube-system', name) as Lease | undefined;
+  const isWriter = (name: string) => ownerLeaseOf(name, { get })?.spec?.holderIdentity === node;
   return (lookups.list('', 'persistentvolumes') as readonly PersistentVolume[])
     .filter((volume) => volume.spec?.csi?.driver === SKEIN_DRIVER && nodesOfVolume(volume).includes(node))
     .filter((volume) => soleHolderOf(volume) === node || isWriter(volume.metadata.name ?? ''))

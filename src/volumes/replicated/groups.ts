@@ -4,10 +4,21 @@
  *
  * A machine's newest snapshots of a group are always of one instant, because they begin to count together.
  */
-import { linksOf, MAX_GROUP, recordNameOf } from '../../api/storage/lease-notes.js';
+import { isPreviousLayout } from '../../api/previous-release.js';
+import { MAX_GROUP } from '../../api/storage/lease-notes.js';
+import { groupOf, memberLineagesOf, membersOf, recordsOf } from '../../api/storage/volume-groups.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
-import { isMissing, LINEAGE, lineageOf, planAcquisition, termOf, type Claimed, type Local } from './lease-plan.js';
-import { lineageText, MAX_TERMS } from './lineage.js';
+import {
+  isMissing,
+  lineageOf,
+  planAcquisition,
+  viewOf,
+  type Claimed,
+  type Lineages,
+  type Local,
+} from './lease-plan.js';
+import { parseLineage } from './lineage.js';
+import { mirroredView } from './mirrors.js';
 import { newestOf, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
 export interface Member {
@@ -42,16 +53,16 @@ export interface Group {
   readonly lease: Lease | undefined;
   /** All members, beginning with {@link name}. */
   readonly volumes: readonly string[];
-  /** The Leases of the other volumes that the record lists, members or not. */
+  /** The Leases of the other volumes that the record names, members or not. */
   readonly leases: ReadonlyMap<string, Lease | undefined>;
 }
 
 export function groupAt(volume: string, leaseOf: LeaseOf): Group {
-  const name = recordNameOf(volume, leaseOf);
+  const volumes = groupOf(volume, leaseOf);
+  const [name] = volumes;
   const lease = leaseOf(name);
-  const others = linksOf(lease).filter((one) => one !== name);
-  const members = others.filter((one) => recordNameOf(one, leaseOf) === name);
-  return { name, lease, leases: new Map(others.map((one) => [one, leaseOf(one)])), volumes: [name, ...members] };
+  const others = [...membersOf(lease), ...recordsOf(lease)].filter((one) => one !== name);
+  return { name, lease, leases: new Map(others.map((one) => [one, leaseOf(one)])), volumes };
 }
 
 export const isSameGroup = (one: Group | undefined, other: Group): boolean =>
@@ -60,28 +71,17 @@ export const isSameGroup = (one: Group | undefined, other: Group): boolean =>
 /** False if its Leases name others that do not agree, or that a cache has yet to see. */
 export const isComplete = ({ leases, volumes }: Group): boolean => volumes.length === leases.size + 1;
 
-/** A member's own Lease has its lineage up to the term in which it was last written, and the record has the rest. */
-function viewOf(record: Lease, own: Lease | undefined): Lease {
-  const common = own ? lineageOf(record).filter(({ term }) => term >= termOf(own)) : [];
-  if (common.length === 0) return record;
-  const lineage = lineageText([...lineageOf(own).slice(0, -1), ...common].slice(-MAX_TERMS));
-  return {
-    ...record,
-    metadata: { ...record.metadata, annotations: { ...record.metadata.annotations, [LINEAGE]: lineage } },
-  };
-}
-
-/** The record as it applies to a member. One that has just come along with its former record has that one's lineage. */
+/** The record as it applies to a member: with that one's lineage. */
 export function leaseIn(group: Group, volume: string): Lease | undefined {
-  const own = group.leases.get(volume);
-  const first = linksOf(own).find((one) => one < volume && group.volumes.includes(one));
-  const record = first === undefined ? group.lease : leaseIn(group, first);
-  return record && viewOf(record, own);
+  const { name, lease } = group;
+  if (!lease || volume === name) return lease;
+  if (isPreviousLayout(lease)) return mirroredView(group, volume);
+  return viewOf(lease, parseLineage(memberLineagesOf(lease).get(volume)));
 }
 
-/** The members that link only to their former record. They leave the group if that is deleted, without any write. */
-export const indirectIn = ({ name, leases, volumes }: Group): string[] =>
-  volumes.slice(1).filter((one) => !linksOf(leases.get(one)).includes(name));
+/** The lineages of the members after the first. */
+export const lineagesIn = (group: Group): Lineages =>
+  new Map(group.volumes.slice(1).map((one) => [one, lineageOf(leaseIn(group, one))]));
 
 /** What this machine has of a member, and the record as it applies to that. */
 export interface Survey {

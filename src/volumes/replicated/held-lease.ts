@@ -5,13 +5,14 @@
  */
 import { reportImpossible } from '../../base/impossible.js';
 import { errorText } from '../../base/log.js';
+import { isPreviousLayout } from '../../api/previous-release.js';
 import { acceptedCopiesOf, STOPPED_AT, type LeaseNotes } from '../../api/storage/lease-notes.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import { KeyedMutex } from '../../base/keyed-mutex.js';
 import { isRefusal } from '../../client/http-connection.js';
 import { VolumeError } from '../volume-error.js';
-import { allEnded, lineageFrom, othersIn, unmirrored, type GroupWriter } from './group-writer.js';
-import { indirectIn, isSameGroup, leaseIn, type Group } from './groups.js';
+import { allEnded, lineageFrom, lineagesFrom, unsettled, type GroupWriter } from './group-writer.js';
+import { isSameGroup, leaseIn, lineagesIn, type Group } from './groups.js';
 import { LeaseFence, type LeaseFenceDeps } from './lease-fence.js';
 import {
   abandonedAt,
@@ -26,11 +27,13 @@ import {
   releasedLease,
   VOLUME_FENCE_MS,
   termOf,
+  type Lineages,
   type Local,
 } from './lease-plan.js';
 import type { LeaseWriter } from './lease-writer.js';
 import { continued, laterOf, withHead, type Lineage } from './lineage.js';
 import type { Liveness } from './liveness.js';
+import { indirectIn, unmirrored } from './mirrors.js';
 import { compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';
 import { TenureTracker } from './tenure-tracker.js';
 
@@ -86,6 +89,8 @@ export class HeldLease {
   private readonly fence: LeaseFence;
   /** Unless empty, it ends in the term of the next write. No snapshot can be recorded otherwise. */
   private lineage: Lineage;
+  /** The lineages of the other members. They need no heads in the last term. */
+  private members: Lineages;
   private wantedTerm = 0;
   /** The term whose lineage is on the disk. */
   private savedTerm: number | undefined;
@@ -105,6 +110,7 @@ export class HeldLease {
     this.tenure = new TenureTracker(deps.clock, isUnfenced, (what) => void this.endAfterBug(what));
     this.fence = new LeaseFence(deps, this.tenure, { name: group.name, volumes: group.volumes });
     this.lineage = lineageOf(group.lease);
+    this.members = lineagesIn(group);
   }
 
   private get lease(): Lease {
@@ -284,10 +290,11 @@ export class HeldLease {
     return this.inTurn(() => Promise.resolve(this.close()));
   }
 
-  /** Whoever has the volume may create its Lease again at once. The other members are adopted again. */
+  /** Whoever has the volume may create its Lease again at once. Members that keep a record are adopted again. */
   deleted(volume: string): void {
     this.close();
-    if (this.tenure.isUnfenced) void this.fence.kill('its Lease was deleted', [volume]);
+    const isRecord = volume === this.group.name && !isPreviousLayout(this.lease);
+    if (this.tenure.isUnfenced) void this.fence.kill('its Lease was deleted', isRecord ? undefined : [volume]);
   }
 
   /** The Lease is then adopted again, as after a restart, and no pod gets the volume before a renewal. */
@@ -316,26 +323,28 @@ export class HeldLease {
     );
   }
 
-  /** Compares the disk with the Lease once, and brings the mirrors up to date. */
+  /** Compares the disk with the Lease once, and settles the group. */
   prepare(): Promise<void> {
-    if (this.tenure.isChecked && unmirrored(this.group).length === 0) return Promise.resolve();
-    return (this.checking ??= this.checkAndMirror().finally(() => (this.checking = undefined)));
+    if (this.tenure.isChecked && unsettled(this.group).length === 0) return Promise.resolve();
+    return (this.checking ??= this.checkAndSettle().finally(() => (this.checking = undefined)));
   }
 
-  private async checkAndMirror(): Promise<void> {
+  private async checkAndSettle(): Promise<void> {
     const disks = await this.disks();
     const isOld = ([volume, disk]: [string, OnDisk]) =>
       !disk.isReclaimed && isRolledBack(leaseIn(this.group, volume) ?? this.lease, disk);
-    // The lineage of a term that this agent has begun came from these disks, and the mirrors have yet to get it.
+    // The lineage of a term that this agent has begun came from these disks.
     if (!this.tenure.isChecked && !this.deps.isTaken && [...disks].some(isOld))
       return this.inTurn(() => this.drop('its data is older than what this machine had before'));
-    if (unmirrored(this.group).length > 0) await this.inTurn(() => this.mirror(disks));
+    if (unsettled(this.group).length > 0) await this.inTurn(() => this.settle(disks));
     if (!this.tenure.isChecked) {
-      const { snapshots = [], lineage = [], isCsi = false } = disks.get(this.group.name) ?? {};
-      const newest = newestOf(snapshots);
+      const isCsi = disks.get(this.group.name)?.isCsi === true;
+      const newest = newestOf([...disks.values()].flatMap(({ snapshots }) => snapshots));
       // If the Lease was restored from a backup, the replicator requests a later term, which comes with a lineage.
       if (this.lineage.length === 0 && !isCsi && (newest?.term ?? 0) <= this.term)
-        this.lineage = continued(lineage, newest, this.term, this.deps.termId());
+        this.beginLineages(disks, (disk, id) =>
+          continued(disk?.lineage ?? [], newestOf(disk?.snapshots ?? []), this.term, id),
+        );
       for (const [volume, disk] of disks) if (isMissing(disk)) this.missing.add(volume);
       this.isCsi = isCsi;
       this.tenure.apply('checked');
@@ -343,14 +352,24 @@ export class HeldLease {
     if (this.isRenewed) this.saveLineages();
   }
 
-  private async mirror(disks: ReadonlyMap<string, OnDisk>): Promise<void> {
+  private beginLineages(
+    disks: ReadonlyMap<string, OnDisk>,
+    from: (disk: OnDisk | undefined, id: string) => Lineage,
+  ): void {
+    const id = this.deps.termId();
+    this.lineage = from(disks.get(this.group.name), id);
+    this.members = lineagesFrom(this.group.volumes.slice(1), (one) => from(disks.get(one), id));
+  }
+
+  private async settle(disks: ReadonlyMap<string, OnDisk>): Promise<void> {
     const { groups, isTaken, onRenewed } = this.deps;
     // A node that read the record before a group joined could still take it without that group. A write ends that.
     while (!this.tenure.hasEnded && !isTaken && this.tenure.writeAgeMs === undefined) await this.renew();
     if (this.tenure.hasEnded) return;
-    const mirrored = await groups.mirror(this.group, disks);
+    const settled = await groups.settle(this.group, disks);
     for (const volume of indirectIn(this.group)) if (this.isValid) await onRenewed(volume, this.leftMs);
-    this.group = mirrored;
+    this.group = settled;
+    if (isPreviousLayout(this.lease) && this.lineage.at(-1)?.term === this.term) this.members = lineagesIn(settled);
   }
 
   /** False when the API did not answer. */
@@ -379,9 +398,8 @@ export class HeldLease {
       least: newestOf([this.least, this.floor].filter((one) => one !== undefined)),
       notes: this.notes,
       isUnfenced,
-      isQuiet:
-        tenure.isChecked && !isCsi && !tenure.isAnswering && this.group.volumes.every((one) => mayBeQuiet?.(one)),
-      links: othersIn(this.group.volumes, this.group.name),
+      isQuiet: tenure.isChecked && !isCsi && !tenure.isAnswering && mayBeQuiet?.(this.group.name) === true,
+      members: this.members,
     };
   }
 
@@ -392,6 +410,7 @@ export class HeldLease {
     if (tenure.hasEnded || writeAgeMs === undefined || !needsChallenge(lease)) return false;
     // Only a write withdraws a failover that a user has asked for while this node was away.
     if (acceptedCopiesOf(lease).length > 0) return false;
+    if (isPreviousLayout(lease) && !this.deps.writer.keepsPreviousLayout([lease])) return false;
     const terms = this.terms();
     const change = changeOf(lease, terms);
     const canWait = change === 'progress' && writeAgeMs < PROGRESS_MS;
@@ -403,12 +422,12 @@ export class HeldLease {
   }
 
   private async renew(mayRepeat = true): Promise<void> {
-    const { clock, writer, local, termId, isInEveryMajority } = this.deps;
+    const { clock, writer, isInEveryMajority } = this.deps;
     const volume = this.group.name;
     if (this.tenure.hasEnded) return;
     const term = Math.max(this.term, this.wantedTerm);
     if (term > (this.lineage.at(-1)?.term ?? this.term))
-      this.lineage = lineageFrom(await local(volume), term, termId());
+      this.beginLineages(await this.disks(), (disk, id) => lineageFrom(disk, term, id));
     const { isUnfenced } = this.terms();
     if (!isUnfenced) await this.armGuard();
     const askedMs = clock.monotonicMs();
@@ -428,6 +447,9 @@ export class HeldLease {
     this.group = group;
     // The Lease may have been adopted from a cache that lacked this boot's last write, such as the first of a merge.
     this.lineage = laterOf(this.lineage, lineageOf(lease));
+    this.members = new Map(
+      [...lineagesIn(group)].map(([one, stored]) => [one, laterOf(this.members.get(one) ?? [], stored)]),
+    );
     if (isChallenged(lease)) this.tenure.challenged();
     // The version changes in a partition, and frozen writers should not wait for the next check.
     if ((this.tenure.state === 'frozen' || isChallenged(lease)) && mayRepeat) await this.renew(false);

@@ -9,12 +9,13 @@ import { isForbidden } from '../../api/errors.js';
 import { MAX_GROUP } from '../../api/storage/lease-notes.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import { VolumeError } from '../volume-error.js';
-import { allEnded, GroupWriter, isSettled, unmirrored } from './group-writer.js';
+import { allEnded, GroupWriter, isSettled } from './group-writer.js';
 import { groupAt, isComplete, isSameGroup, type Group } from './groups.js';
 import { HeldLease, type HeldLeaseDeps } from './held-lease.js';
 import { beyond, lastHolderOf, LEASE_NAMESPACE, leaseNameOf, termOf } from './lease-plan.js';
 import type { LeaseSurveyorDeps } from './lease-surveyor.js';
 import type { LeaseWriter } from './lease-writer.js';
+import { unmirrored } from './mirrors.js';
 
 export interface HoldingsDeps extends Omit<HeldLeaseDeps, 'liveness'>, LeaseSurveyorDeps {
   readonly random: Random;
@@ -94,14 +95,14 @@ export class Holdings {
       if (volumes.some((one) => this.held.has(one))) return isSameGroup(this.held.get(volume)?.group, group);
       // The cache must do where it can, because one of two peers goes on without a majority.
       if (lease.spec?.holderIdentity === this.node) return isComplete(group) && this.adopt(group).then(() => true);
-      for (const one of volumes) await this.fenceLeftovers(one);
+      await this.fenceLeftovers(volumes);
       return lastHolderOf(lease) !== this.node || unmirrored(group).length === 0;
     });
     if (isDone) return;
     await this.withGroup(volume, async (current) => {
       await this.adopt(current);
-      if (!current.lease?.spec?.holderIdentity && lastHolderOf(current.lease) === this.node)
-        await this.groups.mirror(current);
+      const isReleased = !current.lease?.spec?.holderIdentity && lastHolderOf(current.lease) === this.node;
+      if (isReleased && unmirrored(current).length > 0) await this.groups.settle(current);
     });
   }
 
@@ -226,10 +227,13 @@ export class Holdings {
    * Unfenced writers outlive their agent. If the Lease went to another node meanwhile, as after a restore, nothing else
    * stops them.
    */
-  private async fenceLeftovers(volume: string): Promise<void> {
-    if ((await this.writer.receipts.of(volume))?.isUnfenced !== true) return;
-    await this.deps.stopWriters(volume);
-    this.deps.onFenced(volume, 'its Lease no longer names this node');
-    await this.writer.receipts.disown(volume);
+  private async fenceLeftovers(volumes: readonly string[]): Promise<void> {
+    const receipts = await Promise.all(volumes.map((one) => this.writer.receipts.of(one)));
+    if (!receipts.some((one) => one?.isUnfenced)) return;
+    for (const volume of volumes) {
+      await this.deps.stopWriters(volume);
+      this.deps.onFenced(volume, 'its Lease no longer names this node');
+    }
+    for (const volume of volumes) await this.writer.receipts.disown(volume);
   }
 }

@@ -20,24 +20,31 @@
  */
 import { rfc3339 } from '../../base/clock.js';
 import type { OwnerReference } from '../../api/object.js';
-import { GROUP, groupNotes, LINKS, timedInstance } from '../../api/previous-release.js';
+import { GROUP_NOTES, markedLeastOf } from '../../api/previous-release.js';
 import { LAST_HOLDER, lastHolderOf } from '../../api/storage/current-copies.js';
 import {
   acceptedCopiesOf,
   COPIED_AT,
   copiedAtOf,
+  GIVE_UP,
   INCOMPLETE,
+  INSTANCE,
   isTorn,
   isUnchanged,
+  LEAST_SNAPSHOT,
   LOSS_ACCEPTED,
+  MEMBERS,
+  QUIET,
+  RECORD,
   STOPPED_AT,
   UNCHANGED,
   UNFENCED,
   writesSince,
   type LeaseNotes,
 } from '../../api/storage/lease-notes.js';
+import { isPointer } from '../../api/storage/volume-groups.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
-import { headOf, isOfOtherTerm, lineageText, parseLineage, positionOf, type Lineage } from './lineage.js';
+import { headOf, isOfOtherTerm, lineageText, MAX_TERMS, parseLineage, positionOf, type Lineage } from './lineage.js';
 import { compareNumbers, newestOf, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
 export const LEASE_NAMESPACE = 'kube-system';
@@ -55,21 +62,12 @@ const ROLLED_BACK_MS = 20_000;
 
 /** The snapshot that has all of a volume that was given back. */
 export const FINAL_SNAPSHOT = 'volumes.skein.dev/final-snapshot';
-/**
- * While the Lease is held, the oldest snapshot from which another machine may take over. Anything newer goes to the
- * trash when one does.
- */
-export const LEAST_SNAPSHOT = 'volumes.skein.dev/least-snapshot';
 /** The lineage of the holder's data. A snapshot is recorded here before it leaves the machine. */
 export const LINEAGE = 'volumes.skein.dev/lineage';
-/** Begins with the boot of the machine that wrote this version. */
-export const INSTANCE = 'volumes.skein.dev/instance';
-/** `<renewTime> <least snapshot>`. The holder does not renew the Lease by writes (see `liveness.ts`). */
-export const QUIET = 'volumes.skein.dev/quiet';
 /** The time at which another node or boot asked the holder of a quiet Lease to renew it by a write. */
 export const CHALLENGED = 'volumes.skein.dev/challenged';
 
-export { INCOMPLETE, LAST_HOLDER, lastHolderOf, UNFENCED };
+export { INCOMPLETE, INSTANCE, LAST_HOLDER, lastHolderOf, LEAST_SNAPSHOT, QUIET, UNFENCED };
 export { writeLeaseName as leaseNameOf } from '../../api/storage/claims.js';
 export const volumeOfLease = (name: string): string | undefined =>
   name.startsWith(PREFIX) ? name.slice(PREFIX.length) : undefined;
@@ -85,6 +83,17 @@ export const finalSnapshotOf = (lease: Lease): SnapshotNumber | undefined => par
 export function lineageOf(lease: Lease | undefined): Lineage {
   const lineage = parseLineage(noteOf(lease, LINEAGE));
   return lineage.at(-1)?.term === termOf(lease) ? lineage : [];
+}
+
+/** The record as it applies to a member, whose own lineage is known up to the term `since`. */
+export function viewOf(record: Lease, own: Lineage, since = own.at(-1)?.term ?? termOf(record)): Lease {
+  const common = lineageOf(record).filter(({ term }) => term >= since);
+  if (common.length === 0) return record;
+  const lineage = lineageText([...own.slice(0, -1), ...common].slice(-MAX_TERMS));
+  return {
+    ...record,
+    metadata: { ...record.metadata, annotations: { ...record.metadata.annotations, [LINEAGE]: lineage } },
+  };
 }
 
 export const renewedAtOf = (lease: Lease): number => Date.parse(lease.spec?.renewTime ?? '');
@@ -115,11 +124,16 @@ export function idleMsOf(lease: Lease, ageMs: number): number {
   return isChallenged(lease) ? ageMs + VOLUME_TAKEOVER_MS - VOLUME_CHALLENGE_MS : 0;
 }
 
-/** A Lease that was `given-up` has no final snapshot, so any copy may take it. */
-export type LeaseState = 'absent' | 'held' | 'unfenced' | 'released' | 'incomplete' | 'rolled-back' | 'given-up';
+/**
+ * A Lease that was `given-up` has no final snapshot, so any copy may take it. One that is `detached` names a record
+ * that does not list it, as after that was deleted by hand.
+ */
+export type LeaseState =
+  'absent' | 'detached' | 'held' | 'unfenced' | 'released' | 'incomplete' | 'rolled-back' | 'given-up';
 
 export function stateOf(lease: Lease | undefined): LeaseState {
   if (!lease) return 'absent';
+  if (isPointer(lease)) return 'detached';
   if (lease.spec?.holderIdentity) return isUnfenced(lease) ? 'unfenced' : 'held';
   if (!finalSnapshotOf(lease)) return 'given-up';
   const why = noteOf(lease, INCOMPLETE);
@@ -128,7 +142,7 @@ export function stateOf(lease: Lease | undefined): LeaseState {
 
 /** Whether the last holder has neither handed the volume over nor given it up. */
 export const isOpen = (lease: Lease | undefined): boolean =>
-  !['absent', 'released', 'given-up'].includes(stateOf(lease));
+  !['absent', 'detached', 'released', 'given-up'].includes(stateOf(lease));
 
 /** The snapshot that has all that was ever written, if the volume was released in order. */
 export const handedOverAt = (lease: Lease | undefined): SnapshotNumber | undefined =>
@@ -142,8 +156,7 @@ const ANY: SnapshotNumber = { term: 0, count: 0 };
 /** The oldest snapshot from which another machine may go on. */
 export function leastOf(lease: Lease): SnapshotNumber | undefined {
   if (!lease.spec?.holderIdentity) return finalSnapshotOf(lease);
-  if (isQuiet(lease)) return parseNumber(noteOf(lease, QUIET)?.split(' ')[1]);
-  return parseNumber(noteOf(lease, isUnfenced(lease) ? UNFENCED : LEAST_SNAPSHOT));
+  return parseNumber(markedLeastOf(lease) ?? noteOf(lease, LEAST_SNAPSHOT));
 }
 
 const isAtLeast = (newest: SnapshotNumber | undefined, least: SnapshotNumber | undefined): boolean =>
@@ -221,6 +234,10 @@ export function planAcquisition(lease: Lease | undefined, local: Local, idleMs: 
 
 function planFor(lease: Lease | undefined, local: Local, idleMs: number): Claimed {
   if (!lease) return local.hasVolume ? AS_IT_IS : wait('its first machine has not claimed the volume yet');
+  if (stateOf(lease) === 'detached')
+    return wait(
+      `the record of its group is gone: to go on where it was written last, delete Lease ${lease.metadata.name}`,
+    );
   const last = lastHolderOf(lease) ?? '';
   if (last === local.node) return planReturn(lease, local, idleMs);
   if (lease.spec?.holderIdentity) {
@@ -295,6 +312,9 @@ export function leastAfterTaking(lease: Lease | undefined, local: Local, term: n
   return isHandedOver(lease, local) ? newestOf(local.snapshots) : { term, count: 0 };
 }
 
+/** By member. */
+export type Lineages = ReadonlyMap<string, Lineage>;
+
 /** What a holder records in its Lease. */
 export interface Tenure {
   readonly node: string;
@@ -305,31 +325,45 @@ export interface Tenure {
   readonly least: SnapshotNumber | undefined;
   readonly isUnfenced: boolean;
   readonly isQuiet?: boolean;
-  /** The volumes of {@link LINKS}, separated by commas. */
-  readonly links?: string;
+  /** The other volumes of its group. */
+  readonly members?: Lineages;
+  /** The Lease stands by while one of these volumes has a record that lists it. */
+  readonly records?: readonly string[];
   readonly notes?: LeaseNotes;
-  readonly owner: OwnerReference | undefined;
+  /** The Lease is deleted with the last of them. */
+  readonly owners: readonly OwnerReference[];
 }
 
 export function heldLease(lease: Lease, tenure: Tenure): Lease {
-  const { node, instance, renewTime, term, lineage, least, owner, notes = {} } = tenure;
-  const own = [LEAST_SNAPSHOT, LINEAGE, UNFENCED, INCOMPLETE, QUIET, CHALLENGED, GROUP, LINKS, LOSS_ACCEPTED];
+  const {
+    node,
+    instance,
+    renewTime,
+    term,
+    lineage,
+    least,
+    members = new Map<string, Lineage>(),
+    records = [],
+    owners,
+    notes = {},
+  } = tenure;
+  const own = [LEAST_SNAPSHOT, LINEAGE, UNFENCED, INCOMPLETE, QUIET, CHALLENGED, MEMBERS, RECORD, LOSS_ACCEPTED];
   const kept = Object.entries({ ...lease.metadata.annotations, ...notes }).filter(
     ([name, value]) => !own.includes(name) && (value !== '' || !(name in notes)),
   );
   const annotations: Record<string, string> = {
     ...Object.fromEntries(kept),
-    [INSTANCE]: timedInstance(instance, renewTime),
+    [INSTANCE]: instance,
   };
   if (lineage.length > 0) annotations[LINEAGE] = lineageText(lineage);
   if (least) annotations[LEAST_SNAPSHOT] = numberText(least);
-  if (tenure.links) Object.assign(annotations, groupNotes(tenure.links, renewTime));
-  const leastText = least ? numberText(least) : '';
-  if (tenure.isUnfenced) annotations[UNFENCED] = leastText;
-  if (tenure.isQuiet) annotations[QUIET] = `${renewTime} ${leastText}`;
+  if (members.size > 0) annotations[MEMBERS] = [...members].map(([one, own]) => `${one}=${lineageText(own)}`).join(' ');
+  if (records.length > 0) annotations[RECORD] = records.join();
+  if (tenure.isUnfenced) annotations[UNFENCED] = 'true';
+  if (tenure.isQuiet) annotations[QUIET] = 'true';
   return {
     ...lease,
-    metadata: { ...lease.metadata, annotations, ...(owner ? { ownerReferences: [owner] } : {}) },
+    metadata: { ...lease.metadata, annotations, ...(owners.length > 0 && { ownerReferences: [...owners] }) },
     spec: {
       ...lease.spec,
       holderIdentity: node,
@@ -373,7 +407,7 @@ export function releasedLease(
   incomplete?: 'true' | 'rolled-back',
 ): Lease {
   const lineage = lineageOf(lease);
-  const notes = [GROUP, LINKS, ...(final && !incomplete ? [] : [COPIED_AT, UNCHANGED])];
+  const notes = [MEMBERS, ...GROUP_NOTES, ...(final && !incomplete ? [] : [COPIED_AT, UNCHANGED])];
   // A volume that is given up for a failover still has to be taken.
   if (!final) notes.push(LOSS_ACCEPTED);
   const annotations = {
@@ -403,13 +437,12 @@ export function rolledBackLease(lease: Lease): Lease {
   return { ...released, metadata: { ...released.metadata, annotations } };
 }
 
-/** A member's own Lease after the release of its group's record. */
-export function releasedMirror(own: Lease, record: Lease, others: string): Lease {
-  const copied = [LAST_HOLDER, FINAL_SNAPSHOT, LINEAGE, INCOMPLETE];
-  const notes = Object.entries(record.metadata.annotations ?? {}).filter(([name]) => copied.includes(name));
-  const annotations = { ...Object.fromEntries(notes), ...groupNotes(others, own.spec?.renewTime) };
-  const spec = { ...own.spec, holderIdentity: '', leaseTransitions: termOf(record) };
-  return { ...own, metadata: { ...own.metadata, annotations }, spec };
+/** A member's own Lease once its group is settled. A user's word stays until the holder has acted on it. */
+export function pointerLease(own: Lease, record: string): Lease {
+  const giveUp = noteOf(own, GIVE_UP);
+  const annotations = { [RECORD]: record, ...(giveUp !== undefined && { [GIVE_UP]: giveUp }) };
+  const owner = own.metadata.ownerReferences?.find(({ name }) => name === volumeOfLease(own.metadata.name ?? ''));
+  return { ...own, metadata: { ...own.metadata, annotations, ...(owner && { ownerReferences: [owner] }) }, spec: {} };
 }
 
 /**

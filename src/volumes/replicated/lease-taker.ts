@@ -4,7 +4,7 @@
  */
 import { COPIED_AT, GIVE_UP, LEFT_BEHIND, STOPPED_AT, UNCHANGED } from '../../api/storage/lease-notes.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
-import { lineageFrom, othersIn } from './group-writer.js';
+import { lineageFrom, lineagesFrom } from './group-writer.js';
 import { planGroup, type Group, type GroupStep, type Survey } from './groups.js';
 import type { Holdings, HoldingsDeps } from './holdings.js';
 import {
@@ -96,7 +96,8 @@ export class LeaseTaker {
   private async take(group: Group, members: readonly Survey[], after = 0): Promise<boolean> {
     const { clock, holdings, mayBeCutShort, onFailedOver, onRolledBack, writer } = this.deps;
     const { name, lease, volumes } = group;
-    const own = members.find(({ volume }) => volume === name)?.local;
+    const diskOf = (one: string) => members.find(({ volume }) => volume === one)?.local;
+    const own = diskOf(name);
     const term =
       Math.max(termOf(lease), newestOf(members.flatMap(({ local }) => local.snapshots))?.term ?? 0, after) + 1;
     const least = oldestOf(members.flatMap((one) => leastAfterTaking(one.lease, one.local, term) ?? []));
@@ -114,14 +115,15 @@ export class LeaseTaker {
     const isFailover = last !== this.node && least?.term === term && !isWhole;
     const left = lease && isFailover && stateOf(lease) !== 'rolled-back' ? leftBehind(lease, this.node) : '';
     const moved = last === this.node ? {} : { [COPIED_AT]: '', [UNCHANGED]: '', [LEFT_BEHIND]: left };
+    const id = own?.isCsi ? '' : holdings.termId();
     const written = await writer.hold(name, lease, {
       term,
-      lineage: own?.isCsi ? [] : lineageFrom(own, term, holdings.termId()),
+      lineage: own?.isCsi ? [] : lineageFrom(own, term, id),
       // This write may be the last one that finds a majority.
       least: !own?.isCsi && volumes.some((one) => mayBeCutShort?.(one)) ? beyond(term) : least,
       isUnfenced: false,
       // A group that joins after it was surveyed must stay outside.
-      links: othersIn(volumes, name),
+      members: lineagesFrom(volumes.slice(1), (one) => lineageFrom(diskOf(one), term, id)),
       notes: { [GIVE_UP]: '', [STOPPED_AT]: '', ...moved },
     });
     if (!written) return false;

@@ -4,10 +4,12 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { MachineInstance } from '../../platform/host/machine-instance.js';
 import { isAlreadyExists, isConflict, isForbidden, isNotFound } from '../../api/errors.js';
 import type { OwnerReference } from '../../api/object.js';
+import { inLayout, keepsPreviousLayout } from '../../api/previous-release.js';
 import { LEASES } from '../../api/resource.js';
-import { linksOf } from '../../api/storage/lease-notes.js';
+import { membersOf, outlivesVolume, recordsOf } from '../../api/storage/volume-groups.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { Client } from '../../client/client.js';
+import type { ClusterLevel } from '../../client/cluster-level.js';
 import { isRefusal } from '../../client/http-connection.js';
 import { VolumeError } from '../volume-error.js';
 import { groupAt, type Group } from './groups.js';
@@ -30,7 +32,8 @@ export interface LeaseWriterDeps {
   readonly log: Logger;
   readonly instance: MachineInstance;
   readonly receipts: ReceiptStore;
-  /** Returns the Lease's owner, the PersistentVolume with which it is deleted. */
+  readonly level: Pick<ClusterLevel, 'current'>;
+  /** Returns the reference to a volume's PersistentVolume. */
   readonly ownerOf: (volume: string) => OwnerReference | undefined;
 }
 
@@ -39,6 +42,8 @@ export type Author = 'self' | 'earlier-boot' | 'other';
 
 /** A group that keeps changing is read at most this often. */
 const MAX_READS = 8;
+
+const NO_UID = '00000000-0000-0000-0000-000000000000';
 
 const isOutrun = (error: unknown) => isConflict(error) || isAlreadyExists(error) || isNotFound(error);
 
@@ -61,7 +66,7 @@ export class LeaseWriter {
     }
   }
 
-  /** Reads the Leases until their links and terms are the same twice in a row, and so were all true at one instant. */
+  /** Reads the Leases until their names and terms are the same twice in a row, and so were all true at one instant. */
   async readGroup(volume: string): Promise<Group> {
     // A worker loses the right to read a Lease when its volume is deleted.
     const read = (one: string) =>
@@ -73,7 +78,7 @@ export class LeaseWriter {
         names.add(one);
         return found.get(one);
       });
-      const state = JSON.stringify([...found.values()].map((one) => [termOf(one), linksOf(one)]));
+      const state = JSON.stringify([...found.values()].map((one) => [termOf(one), membersOf(one), recordsOf(one)]));
       if (names.size === found.size && (found.size === 1 || state === before)) return group;
       before = state;
     }
@@ -94,23 +99,42 @@ export class LeaseWriter {
     return isUnfenced(lease) && (await this.receipts.of(volume))?.isUnfenced === true;
   }
 
+  /** Whether a write that is based on these records must have the layout of {@link keepsPreviousLayout}. */
+  keepsPreviousLayout(records: readonly (Lease | undefined)[]): boolean {
+    return keepsPreviousLayout(this.deps.level.current, records);
+  }
+
+  /** A record is kept for as long as any of its volumes exists. */
+  private ownersOf(volume: string, members: readonly string[], lease: Lease | undefined): OwnerReference[] {
+    const known = lease?.metadata.ownerReferences ?? [];
+    const ownerOf = (one: string) => this.deps.ownerOf(one) ?? known.find(({ name }) => name === one);
+    const [own, others] = [ownerOf(volume), members.flatMap((one) => ownerOf(one) ?? [])];
+    if (own) return [own, ...others];
+    if (!outlivesVolume(lease, volume)) return [];
+    if (others.length > 0) return others;
+    // No PersistentVolume has this uid, so the garbage collector deletes a record that its last member has left.
+    return [{ apiVersion: 'v1', kind: 'PersistentVolume', name: volume, uid: NO_UID }];
+  }
+
   /** Acquires or renews the Lease. Returns undefined if another writer was first. */
   async hold(
     volume: string,
     lease: Lease | undefined,
-    terms: Pick<Tenure, 'term' | 'lineage' | 'least' | 'isUnfenced' | 'isQuiet' | 'links' | 'notes'>,
+    terms: Pick<Tenure, 'term' | 'lineage' | 'least' | 'isUnfenced' | 'isQuiet' | 'members' | 'records' | 'notes'>,
+    isPrevious = this.keepsPreviousLayout([lease]),
   ): Promise<Lease | undefined> {
-    const { client, clock, instance, ownerOf } = this.deps;
+    const { client, clock, instance } = this.deps;
     const renewTime = rfc3339Micro(clock.nowMs());
     const atMs = Date.parse(renewTime);
     const base = lease ?? { metadata: { namespace: LEASE_NAMESPACE, name: leaseNameOf(volume) } };
-    const next = heldLease(base, {
+    const held = heldLease(base, {
       ...terms,
       node: this.node,
       instance: instance.id,
       renewTime,
-      owner: ownerOf(volume),
+      owners: this.ownersOf(volume, [...(terms.members?.keys() ?? [])], lease),
     });
+    const next = inLayout(held, volume, isPrevious);
     await this.receipts.asking(volume, atMs, terms.isUnfenced);
     let written: Lease;
     try {
@@ -135,7 +159,7 @@ export class LeaseWriter {
     });
   }
 
-  /** Undefined when the Lease has changed or is gone. */
+  /** Writes a Lease that has no holder. Undefined when it has changed or is gone. */
   async release(volume: string, released: Lease): Promise<Lease | undefined> {
     await this.receipts.asking(volume, undefined, false);
     const written = await this.deps.client.update(LEASES, released).catch((error: unknown) => {

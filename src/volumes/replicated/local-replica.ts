@@ -6,6 +6,7 @@ import type { Readable } from 'node:stream';
 import type { Clock } from '../../base/clock.js';
 import { withTimeout } from '../../base/timeout.js';
 import { capacityOf } from '../../api/storage/claims.js';
+import { isPreviousLayout } from '../../api/previous-release.js';
 import { isBeingReclaimed } from '../../api/storage/reclaim.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { PersistentVolume } from '../../api/types/core-v1.js';
@@ -195,7 +196,8 @@ export class LocalReplica {
   private async leaseWith(volume: string, number: SnapshotNumber): Promise<Lease | undefined> {
     const leases = this.deps.leases();
     const cached = leases.groupOf(volume);
-    const isCurrent = cached.lease && termOf(cached.leases.get(volume) ?? cached.lease) >= number.term;
+    const own = isPreviousLayout(cached.lease) ? cached.leases.get(volume) : undefined;
+    const isCurrent = cached.lease && termOf(own ?? cached.lease) >= number.term;
     return leaseIn(isCurrent ? cached : await leases.readGroup(volume), volume);
   }
 

@@ -88,7 +88,8 @@ export function lostVolumes(deps: LostVolumesDeps, node: string): Controller {
       // The event of a release can come before its response, while the Lease still counts as held.
       const isInDoubt =
         lastHolderOf(lease) === node && (stateOf(lease) === 'incomplete' || !leases.holding().has(name));
-      const hasMoved = lastHolderOf(previous) !== lastHolderOf(lease) || stateOf(lease) === 'rolled-back';
+      // A worker may get the Lease of a member after its record.
+      const hasMoved = !previous || lastHolderOf(previous) !== lastHolderOf(lease) || stateOf(lease) === 'rolled-back';
       if (hasMoved || isInDoubt || isGivenUp(lease, node))
         for (const member of leases.groupOf(name).volumes) controller.queue.add(member);
     },

@@ -11,10 +11,12 @@ import { reportsOf } from '../../api/storage/holder-reports.js';
 import { acceptedCopiesOf } from '../../api/storage/lease-notes.js';
 import { maxLossSecondsOf } from '../../api/storage/max-loss.js';
 import { isBeingReclaimed } from '../../api/storage/reclaim.js';
+import { outlivesVolume } from '../../api/storage/volume-groups.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../api/types/core-v1.js';
 import type { Random } from '../../base/random.js';
 import type { EventRecorder } from '../../client/event-recorder.js';
+import { ClusterLevel } from '../../client/cluster-level.js';
 import { Informer } from '../../client/informer.js';
 import { ClaimConditions, type ClaimConditionsDeps } from './claim-conditions.js';
 import { settingsOf } from './copy-homes.js';
@@ -23,7 +25,7 @@ import type { WriterGuard } from '../../platform/host/writer-guard.js';
 import { mayBeCutShort } from './departures.js';
 import type { OnDisk } from './held-lease.js';
 import { LastCopies, type LastCopiesDeps } from './last-copies.js';
-import { isRolledBack, isUnfenced, LEASE_NAMESPACE } from './lease-plan.js';
+import { isRolledBack, isUnfenced, LEASE_NAMESPACE, leaseNameOf } from './lease-plan.js';
 import { Liveness, type LivenessDeps } from './liveness.js';
 import { LocalReplica } from './local-replica.js';
 import { lostVolumes } from './lost-volumes.js';
@@ -84,12 +86,13 @@ export async function hasItself(volume: string, leases: WriteLeases, disk: Repli
 async function surveyDisk(
   deps: Pick<ReplicationDeps, 'claims' | 'disk' | 'volumes'> & {
     health: PoolHealth;
+    informer: Informer<Lease>;
     isGone: (node: string) => boolean;
   },
   node: string,
   name: string,
 ): Promise<OnDisk> {
-  const { claims, disk, health, isGone, volumes } = deps;
+  const { claims, disk, health, informer, isGone, volumes } = deps;
   await volumes.synced;
   const volume = volumes.get('', name);
   if (isDriversVolume(volume))
@@ -101,7 +104,9 @@ async function surveyDisk(
   const has = (other: string) =>
     other !== node && !isGone(other) && volume && reportsOf(volume).get(other)?.fault !== 'Missing';
   return {
-    isReclaimed: volume !== undefined && isBeingReclaimed(volume),
+    isReclaimed: volume
+      ? isBeingReclaimed(volume)
+      : outlivesVolume(informer.get(LEASE_NAMESPACE, leaseNameOf(name)), name),
     mayLoseWrites: volume !== undefined && maxLossSecondsOf(volume, claims) > 0,
     otherCopies: volume && nodesOfVolume(volume).filter(has),
     hasVolume,
@@ -114,6 +119,7 @@ async function surveyDisk(
 export function createReplication(deps: ReplicationDeps, node: string): Replication {
   const { disk, guard, nodes, volumes, registeredPeers } = deps;
   const informer = new Informer(deps, LEASES, { namespace: LEASE_NAMESPACE });
+  const level = new ClusterLevel(deps);
   const pods = new Informer(deps, PODS, { fieldSelector: `spec.nodeName=${node}` });
   const users = new VolumePods({ ...deps, pods });
   const conditions = new ClaimConditions({ ...deps, users }, node);
@@ -126,13 +132,14 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
   // A worker does not know the registered peers.
   const isRemoved = (name: string) => (registeredPeers() ? registeredPeers()?.includes(name) === false : isGone(name));
 
-  const local = (name: string) => surveyDisk({ ...deps, health, isGone }, node, name);
+  const local = (name: string) => surveyDisk({ ...deps, health, informer, isGone }, node, name);
   const homesOf = (name: string) => [volumes.get('', name) ?? []].flat().flatMap(nodesOfVolume);
   const liveness = new Liveness(deps, node);
   const leases: WriteLeases = new WriteLeases(
     {
       ...deps,
       ...fencing(deps, node),
+      level,
       liveness,
       mayBeQuiet: (name) => liveness.mayBeQuiet(name),
       isHolderLost: (name, lease) => {
@@ -188,7 +195,7 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
   );
   const moved = new MovedCopies({ ...deps, leases, replica }, node);
   const lastCopies = new LastCopies({ ...deps, leases, replicator }, node);
-  const services = [leases, replicator, lost, redundancy, moved, pods, informer, lastCopies];
+  const services = [leases, replicator, lost, redundancy, moved, pods, level, informer, lastCopies];
   return { services, informer, leases, replica, replicator, lastCopies, liveness, users };
 }
 

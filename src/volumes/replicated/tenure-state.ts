@@ -3,7 +3,7 @@
  *
  * | state | meaning | writers | a new pod |
  * |---|---|---|---|
- * | `checking` | the disk has yet to be compared with the Lease, and the group's mirrors to be written | run | waits |
+ * | `checking` | the disk has yet to be compared with the Lease, and the group to be settled | run | waits |
  * | `writing` | renewals succeed | run | gets the volume |
  * | `frozen` | the last renewal has expired | are frozen or dead | waits |
  * | `killing` | a freeze has failed | are being killed | waits |

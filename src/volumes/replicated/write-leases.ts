@@ -5,7 +5,8 @@
 import type { Cancel } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
-import { recordNameOf, type LeaseNotes } from '../../api/storage/lease-notes.js';
+import type { LeaseNotes } from '../../api/storage/lease-notes.js';
+import { recordNameOf } from '../../api/storage/volume-groups.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import { VolumeBusyError } from '../mounts/payloads.js';
 import { VolumeError } from '../volume-error.js';

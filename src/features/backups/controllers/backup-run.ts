@@ -28,7 +28,6 @@ import { isNotFound } from '../../../api/errors.js';
 import { blobsOf, recordOf } from '../../../api/registry/records.js';
 import {
   CONFIGMAPS,
-  LEASES,
   NAMESPACES,
   NODES,
   PERSISTENTVOLUMECLAIMS,
@@ -42,14 +41,13 @@ import {
   isReservedFor,
   NESTED_SUBVOLUMES,
   NESTED_TEXT,
-  writeLeaseName,
 } from '../../../api/storage/claims.js';
-import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { ConfigMap, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import type { Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import { watchProgress } from '../../../base/progress.js';
 import type { Client } from '../../../client/client.js';
+import { readOwner } from '../../../client/volume-owner.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import type { Majority } from '../../../control/controllers/majority.js';
 import { isPodTerminated } from '../../../control/controllers/pod-state.js';
@@ -291,7 +289,8 @@ export class BackupRun {
     if (failures[0] !== undefined) this.warn(saved, failures[0]);
     const volume = await client.get(PERSISTENTVOLUMES, '', saved.spec?.volumeName ?? '');
     if (!isReservedFor(volume, saved)) throw new BackupError('its volume belongs to another claim now');
-    const sources = sourcesOf(volume, await this.leaseOf(volume), (await client.list(NODES)).items);
+    const { record } = await readOwner(client, volume.metadata.name);
+    const sources = sourcesOf(volume, record, (await client.list(NODES)).items);
     const job = {
       namespace,
       claim,
@@ -346,13 +345,6 @@ export class BackupRun {
       const usedMs = Math.max(0, spentMs + clock.monotonicMs() - beganMs - earnedMs);
       this.volumeMs.set(namespace, overdue.signal.aborted ? Infinity : usedMs);
     }
-  }
-
-  private leaseOf({ metadata }: Stored<PersistentVolume>): Promise<Lease | undefined> {
-    return this.deps.client.get(LEASES, 'kube-system', writeLeaseName(metadata.name)).catch((error: unknown) => {
-      if (!isNotFound(error)) throw error;
-      return undefined;
-    });
   }
 
   private async runHookOf(pod: Stored<Pod>): Promise<string | undefined> {

@@ -1,11 +1,11 @@
 /** Where a volume of this cluster is. */
 import type { Stored } from '../../../api/object.js';
-import { LEASES, PERSISTENTVOLUMES } from '../../../api/resource.js';
+import { PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { boundVolumeOf, isReservedFor, nodesOfVolume } from '../../../api/storage/claims.js';
-import { linksOf } from '../../../api/storage/lease-notes.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
-import { lastHolderOf, LEASE_NAMESPACE, leaseNameOf } from '../../../volumes/replicated/lease-plan.js';
+import { readOwner } from '../../../client/volume-owner.js';
+import { lastHolderOf } from '../../../volumes/replicated/lease-plan.js';
 import { unlessAbsent } from './records.js';
 
 export async function volumeOfClaim(
@@ -31,9 +31,8 @@ export async function holderOf(
   client: Client,
   volume: Stored<PersistentVolume>,
 ): Promise<{ readonly node: string; readonly term: number; readonly group?: string }> {
-  const name = leaseNameOf(volume.metadata.name);
-  const lease = await client.get(LEASES, LEASE_NAMESPACE, name).catch(unlessAbsent);
-  const [group] = linksOf(lease).length > 0 ? [volume.metadata.name, ...linksOf(lease)].sort() : [];
+  const { record: lease, volumes } = await readOwner(client, volume.metadata.name);
+  const [group] = volumes.length > 1 ? volumes : [];
   return {
     node: lastHolderOf(lease) ?? nodesOfVolume(volume)[0] ?? '',
     term: lease?.spec?.leaseTransitions ?? 0,

@@ -18,6 +18,8 @@ import {
   type ResourceRef,
 } from '../../../api/resource.js';
 import { isReservedFor, SKEIN_DRIVER, writeLeaseName } from '../../../api/storage/claims.js';
+import { groupOf } from '../../../api/storage/volume-groups.js';
+import type { Lease } from '../../../api/types/coordination-v1.js';
 import {
   isContentOf,
   VOLUMESNAPSHOTCONTENTS,
@@ -70,7 +72,7 @@ export class WorkerScope {
       this.addVolume(metadata.name ?? '');
     }
     for (const { metadata } of assignments.of(LEASES, node)) {
-      this.addVolume(volumeOfLease(metadata.namespace, metadata.name) ?? '');
+      for (const volume of this.groupOf(volumeOfLease(metadata.namespace, metadata.name) ?? '')) this.addVolume(volume);
     }
     for (const claim of assignments.of(PERSISTENTVOLUMECLAIMS, node)) this.addNewClaim(claim as PersistentVolumeClaim);
     for (const { metadata } of assignments.of(VOLUMEATTACHMENTS, node)) this.add(VOLUMEATTACHMENTS, '', metadata.name);
@@ -128,7 +130,14 @@ export class WorkerScope {
     this.volumes.add(name);
     const holder = this.add(PERSISTENTVOLUMES, '', name)?.spec?.claimRef;
     if (holder) this.add(PERSISTENTVOLUMECLAIMS, holder.namespace, holder.name);
-    this.add(LEASES, VOLUME_LEASE_NAMESPACE, writeLeaseName(name));
+    // A volume is taken only with its whole group.
+    for (const one of new Set([name, ...this.groupOf(name)]))
+      this.add(LEASES, VOLUME_LEASE_NAMESPACE, writeLeaseName(one));
+  }
+
+  private groupOf(volume: string): string[] {
+    const key = { group: LEASES.group, resource: LEASES.resource, namespace: VOLUME_LEASE_NAMESPACE };
+    return groupOf(volume, (one) => this.from.lookup.get({ ...key, name: writeLeaseName(one) }) as Lease | undefined);
   }
 
   private addSnapshot(content: VolumeSnapshotContent): void {

@@ -9,7 +9,7 @@ import { FENCING_NAMESPACE, permitLeaseName } from '../../../api/federation/fenc
 import { MAINTENANCE, maintenanceOf } from '../../../api/skein/maintenance.js';
 import { KUBELET_LABEL } from '../../../api/skein/node-kinds.js';
 import { LAN_NETWORKS_ANNOTATION } from '../../../api/skein/node-lans.js';
-import type { KubeObject } from '../../../api/object.js';
+import type { KubeObject, OwnerReference } from '../../../api/object.js';
 import {
   ANNOTATION,
   BEHIND,
@@ -22,6 +22,7 @@ import {
 } from '../../../api/storage/claims.js';
 import { HOLDERS, reportsOf } from '../../../api/storage/holder-reports.js';
 import { semanticEqual } from '../../../api/strategy/equality.js';
+import { membersOf } from '../../../api/storage/volume-groups.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import {
@@ -69,10 +70,21 @@ const checkHomes = (attributes: AdmissionAttributes) =>
     [COPIES, BEHIND, HOLDERS].map((key) => metadata.annotations?.[key]?.split(',')),
   );
 
-/** An object takes its partition policy from its owner, and can hold up that owner's deletion. */
-function checkOwner({ object, oldObject }: AdmissionAttributes, kind: string, name: string): string | undefined {
+/**
+ * An object takes its partition policy from its owner, and can hold up that owner's deletion. `others` may only keep
+ * it from being collected.
+ */
+function checkOwner(
+  { object, oldObject }: AdmissionAttributes,
+  kind: string,
+  name: string,
+  others: readonly string[] = [],
+): string | undefined {
   const owners = object?.metadata.ownerReferences ?? [];
-  const isOwn = owners.every((one) => one.apiVersion === 'v1' && one.kind === kind && one.name === name);
+  const isPassive = (one: OwnerReference) => others.includes(one.name) && !one.controller && !one.blockOwnerDeletion;
+  const isOwn = owners.every(
+    (one) => one.apiVersion === 'v1' && one.kind === kind && (one.name === name || isPassive(one)),
+  );
   if (isOwn || semanticEqual(owners, oldObject?.metadata.ownerReferences)) return undefined;
   return `may only name ${kind} ${name} as the owner`;
 }
@@ -204,7 +216,7 @@ const checkVolumeLease: Check = (attributes, node, lookups) => {
   const volume = lookups.get('', 'persistentvolumes', '', name) as PersistentVolume | undefined;
   if (operation === 'CREATE' && !(volume && hasOrMounts(node, volume, lookups)))
     return 'may only take the write lease of a volume that it has or mounts';
-  return checkOwner(attributes, 'PersistentVolume', name);
+  return checkOwner(attributes, 'PersistentVolume', name, membersOf(object as Lease));
 };
 
 const checkSnapshotStatus: Check = (attributes) => {

@@ -25,6 +25,7 @@ import {
   SERVICES,
   STORAGECLASSES,
 } from '../../../api/resource.js';
+import { LEVEL_NAME, LEVEL_NAMESPACE } from '../../../api/skein/cluster-level.js';
 import { labelMatcher } from '../../../api/selectors/label.js';
 import type { Node, Pod } from '../../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';
@@ -145,6 +146,7 @@ function reducePod(object: KubeObject): object | undefined {
 
 const isSharedMap = ({ metadata: { namespace, name } }: KubeObject) =>
   (namespace === KUBE_DNS.namespace && name === KUBE_DNS.name) ||
+  (namespace === LEVEL_NAMESPACE && name === LEVEL_NAME) ||
   (namespace === IPV6_NAMESPACE && name === IPV6_NAME) ||
   (namespace === ADDRESS_HOLDERS.namespace && name === ADDRESS_HOLDERS.name);
 

@@ -29,7 +29,9 @@ import type { WorkerName } from '../../../../src/api/workers/nodes.js';
 import { workerRightFor } from '../../../../src/api/node-calls/routes.js';
 import { createEventRecorder, nodeReference } from '../../../../src/client/event-recorder.js';
 import { newWorkerKey, publicKeyOf } from '../../../../src/features/workers/machine/identity.js';
+import { MEMBERS, RECORD } from '../../../../src/api/storage/lease-notes.js';
 import { ensureNodeLease } from '../../../../src/node/kubelet/node-lease.js';
+import { heldLease, pointerLease } from '../../../../src/volumes/replicated/lease-plan.js';
 import type { CsiDriver } from '../../../../src/volumes/csi/driver-registry.js';
 import { publishDrivers } from '../../../../src/volumes/csi/node-object.js';
 import { registry } from '../../control/apiserver/setup.js';
@@ -386,6 +388,31 @@ describe('a worker', () => {
       assert.ok(!mayTransfer(w2, 'POST', '/skein/v1/nfs/pvc-of-another'));
       await label(null);
       assert.deepEqual(rights(), [false, false]);
+    });
+
+    it('writes the Leases of its group, but gains none by naming it', async () => {
+      const { w1, client } = cluster;
+      await cluster.as(w1).create(PERSISTENTVOLUMES, volume);
+      const lease = (of: string, annotations: Record<string, string>) => ({
+        metadata: { namespace: 'kube-system', name: `volume-${of}`, annotations },
+      });
+      const patch = (of: string, metadata: object, as: Pick<typeof client, 'patch'> = cluster.as(w1)) =>
+        as.patch(LEASES, 'kube-system', `volume-${of}`, 'merge', { metadata });
+      const rights = () =>
+        ['a', 'z'].map((of) => may(w1, 'update', `leases.coordination.k8s.io kube-system/volume-${of}`));
+      for (const other of ['a', 'z']) await client.create(LEASES, lease(other, {}));
+      await cluster.as(w1).create(LEASES, lease(name, { [RECORD]: 'a', [MEMBERS]: 'z=' }));
+      assert.deepEqual(rights(), [false, false]);
+      await patch('a', { annotations: { [MEMBERS]: `${name}=` } }, client);
+      assert.deepEqual(rights(), [true, false]);
+      const own = await client.get(LEASES, 'kube-system', `volume-${name}`);
+      const terms = { node: 'w1', instance: 'boot', renewTime: '2026-01-01T00:00:00.000000Z', term: 1, lineage: [] };
+      const standby = heldLease(own, { ...terms, least: undefined, isUnfenced: false, records: ['a'], owners: [] });
+      await cluster.as(w1).update(LEASES, pointerLease(await cluster.as(w1).update(LEASES, standby), 'a'));
+      const owner = { apiVersion: 'v1', kind: 'PersistentVolume', name, uid: 'uid' };
+      await patch('a', { ownerReferences: [owner] });
+      for (const more of [{ name: 'z' }, { controller: true }, { blockOwnerDeletion: true }])
+        await assert.rejects(patch('a', { ownerReferences: [{ ...owner, ...more }] }), isForbidden);
     });
 
     it('takes its lease and sends its copies, which another worker cannot', async () => {

@@ -81,6 +81,7 @@ describe('the right to write to a volume', () => {
         isRemoved: (name) => !peers.includes(name),
         onFenced: () => undefined,
         onFailedOver: (_, from) => failovers.push(`${from} to ${node}`),
+        level: { current: 2 },
         ownerOf: () => undefined,
         isGone: (name) => gone.includes(name),
         ...overrides,
