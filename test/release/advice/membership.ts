@@ -49,10 +49,12 @@ export const membership: Suite = {
   hosts: HOSTS.length,
   peers: 1,
   env: { SKEIN_RUNTIME: 'fake' },
+  // A new cluster has a level that the previous release does not know.
+  prepare: install(1, 'old'),
   cases: [
     {
       when: 'a peer has the previous release',
-      provoke: inTurn(install(2, 'old'), join(2), hasPeers(2)),
+      provoke: inTurn(install(2, 'old'), join(2), hasPeers(2), install(1, 'new'), restart(1)),
       expect: {
         UpgradeIncomplete: [new RegExp(`${RegExp.escape(PREVIOUS_RELEASE)} on h2`), /install the new release/],
       },
