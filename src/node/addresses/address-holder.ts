@@ -12,6 +12,7 @@
  *
  * One round at a time. Without an address to hold nothing runs.
  */
+import { poll } from '../../base/poll.js';
 import type { FaultReporter } from '../../api/problems/node-faults.js';
 import { parseAddress, specialRangeOf, type IpAddress } from '../../base/ip-address.js';
 import type { Iproute } from '../../platform/host/network-languages.js';
@@ -173,17 +174,14 @@ export class AddressHolder implements Service {
     const device = await this.device();
     if (!interfaceStateOf(await runOrThrow(command, 'ip', showLinkCommand(device).split(' ')), device).pluggedIn)
       return;
-    const until = clock.monotonicMs() + IMPATIENT_MS;
-    for (;;) {
+    const isFree = await poll(clock, ASK_AGAIN_MS, IMPATIENT_MS, async (isLate) => {
       const other = await probeAddress(command, ip, device, true);
-      if (other === undefined) break;
-      if (!this.wanted.has(ip)) return;
-      if (clock.monotonicMs() > until) {
-        this.complain(ip, other);
-        return;
-      }
-      await clock.sleep(ASK_AGAIN_MS);
-    }
+      if (other === undefined || !this.wanted.has(ip)) return other === undefined;
+      if (!isLate()) return undefined;
+      this.complain(ip, other);
+      return false;
+    });
+    if (!isFree) return;
     this.taken.delete(ip);
     if (!this.wanted.has(ip)) return;
     await runOrThrow(command, 'ip', addAddressCommand(ip, device, LIFETIME_S).split(' '));

@@ -13,6 +13,7 @@
  */
 import { mkdir, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { poll } from '../../base/poll.js';
 import type { Clock } from '../../base/clock.js';
 import { KeyedMutex } from '../../base/keyed-mutex.js';
 import { errorText } from '../../base/log.js';
@@ -273,8 +274,7 @@ export class CsiVolumes {
   private async attachment({ handle, driver, name }: CsiVolume): Promise<Readonly<Record<string, string>>> {
     const { client, clock } = this.deps;
     const wanted = attachmentName(handle, driver, this.node);
-    const untilMs = clock.monotonicMs() + ATTACH_WAIT_MS;
-    for (;;) {
+    return poll(clock, ATTACH_LOOK_MS, ATTACH_WAIT_MS, async (isLate) => {
       const { items } = await client.list(VOLUMEATTACHMENTS, {
         fieldSelector: `metadata.name=${wanted}`,
         resourceVersion: '0',
@@ -283,13 +283,13 @@ export class CsiVolumes {
       const status = items.find(({ metadata }) => metadata.name === wanted && !metadata.deletionTimestamp)?.status;
       if (status?.attached) return status.attachmentMetadata ?? {};
       const why = status?.attachError?.message;
-      if (why || clock.monotonicMs() > untilMs) {
+      if (why || isLate()) {
         throw new VolumeError(
           why ? `AttachVolume.Attach failed for volume "${name}" : ${why}` : `volume ${name} is not attached yet`,
         );
       }
-      await clock.sleep(ATTACH_LOOK_MS);
-    }
+      return undefined;
+    });
   }
 
   /** Expands the file system on this node after the controller has expanded the volume. */

@@ -6,6 +6,7 @@
  */
 import { readlink } from 'node:fs/promises';
 import { addAbortSignal, type Readable } from 'node:stream';
+import { pollUntil } from '../../base/poll.js';
 import type { Stored } from '../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../api/resource.js';
 import { annotationOf, capacityOf, COPIES, isReservedFor, SKEIN_DRIVER } from '../../api/storage/claims.js';
@@ -185,10 +186,10 @@ export class Importer {
     const { clock, holds, copyNow } = this.deps;
     if (!isReplicated) return { state: 'local' };
     await this.deps.outdateCopies(name);
-    for (const copyState = copyNow(name); holds(name); await clock.sleep(COPY_POLL_MS, signal)) {
-      const state = copyState();
-      if (state !== 'pending') return { state };
-    }
+    const copyState = copyNow(name);
+    let state = copyState();
+    await pollUntil(clock, COPY_POLL_MS, Infinity, () => !holds(name) || (state = copyState()) !== 'pending', signal);
+    if (state !== 'pending' && holds(name)) return { state };
     throw new Refusal(`this machine has lost the volume ${name}`);
   }
 }

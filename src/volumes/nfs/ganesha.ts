@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
+import { pollUntil } from '../../base/poll.js';
 import type { Clock } from '../../base/clock.js';
 import { fallBackOn, ifMissing, unlessMissing } from '../../base/expected-errors.js';
 import { runOrThrow, type Command } from '../../platform/host/command.js';
@@ -104,14 +105,8 @@ export class Ganesha {
     return commandLine.split('\0').includes(this.file('ganesha.conf')) ? pid : undefined;
   }
 
-  private async waitFor(condition: () => Promise<boolean>, ms: number): Promise<boolean> {
-    const { clock } = this.deps;
-    const untilMs = clock.monotonicMs() + ms;
-    while (!(await condition())) {
-      if (clock.monotonicMs() >= untilMs) return false;
-      await clock.sleep(POLL_MS);
-    }
-    return true;
+  private waitFor(condition: () => Promise<boolean>, ms: number): Promise<boolean> {
+    return pollUntil(this.deps.clock, POLL_MS, ms, condition);
   }
 
   private async lastLog(): Promise<string> {

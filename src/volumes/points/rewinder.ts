@@ -5,6 +5,8 @@
  * difference. Until then no copy takes over by itself. The claim, its volume and its other points stay. Each step can
  * be repeated.
  */
+import { poll, pollUntil } from '../../base/poll.js';
+import { waitAtMost } from '../../base/at-most.js';
 import { annotationOf, COPIES, isSharedOverNfs } from '../../api/storage/claims.js';
 import { MAX_GROUP } from '../../api/storage/lease-notes.js';
 import { pointText } from '../../api/storage/points.js';
@@ -13,7 +15,6 @@ import type { Clock } from '../../base/clock.js';
 import { KeyedMutex } from '../../base/keyed-mutex.js';
 import type { Lister } from '../../client/informer.js';
 import { VolumeBusyError } from '../mounts/payloads.js';
-import { orAfter } from '../replicated/patience.js';
 import type { Replicator } from '../replicated/replicator.js';
 import { newestOf, type SnapshotNumber } from '../replicated/snapshot-number.js';
 import { Refused } from '../replicated/transfer.js';
@@ -122,17 +123,16 @@ export class Rewinder {
   /** Sends the points of this time to the copies. Resolves with the volumes for which that takes too long. */
   async secure(volumes: readonly string[], atMs: number, waitMs = COPY_WAIT_MS): Promise<string[]> {
     const { clock, copies, points, replicator } = this.deps;
-    const untilMs = clock.monotonicMs() + waitMs;
     const arrives = async (volume: string) => {
       const wanted = (await points.of(volume)).filter((one) => one.atMs === atMs);
       const state = replicator.copyNow(volume);
-      for (; ; await clock.sleep(2 * POLL_MS)) {
-        const isLast = clock.monotonicMs() > untilMs || state() !== 'pending';
+      return poll(clock, 2 * POLL_MS, waitMs, async (isLate) => {
+        const isLast = isLate() || state() !== 'pending';
         const outcome = await copies.spread(volume, wanted);
-        if (outcome !== 'early' || isLast) return outcome === 'done';
-      }
+        return outcome !== 'early' || isLast ? outcome === 'done' : undefined;
+      });
     };
-    const arrived = await Promise.all(volumes.map((one) => orAfter(clock, arrives(one), false, waitMs)));
+    const arrived = await Promise.all(volumes.map((one) => waitAtMost(clock, waitMs, arrives(one))));
     return volumes.filter((_, at) => !arrived[at]);
   }
 
@@ -188,7 +188,7 @@ export class Rewinder {
     const { clock, replicator } = this.deps;
     const untilMs = clock.monotonicMs() + STOPPED_WAIT_MS;
     const states = volumes.map((volume) => replicator.copyNow(volume));
-    while (states.some((state) => state() === 'pending') && clock.monotonicMs() < untilMs) await clock.sleep(POLL_MS);
+    await pollUntil(clock, POLL_MS, STOPPED_WAIT_MS, () => states.every((state) => state() !== 'pending'));
     for (const volume of volumes) this.checkHeld(volume, volumes);
     const copied = volumes.filter((_, at) => states[at]?.() === 'copied');
     await this.secure(copied, atMs, Math.max(0, untilMs - clock.monotonicMs()));
@@ -199,8 +199,8 @@ export class Rewinder {
   private async untilUnused(volume: string): Promise<PersistentVolume> {
     const { clock, isUsed } = this.deps;
     const object = this.objectOf(volume);
-    for (const untilMs = clock.monotonicMs() + UNUSED_WAIT_MS; await isUsed(object); await clock.sleep(POLL_MS))
-      if (clock.monotonicMs() > untilMs) throw new Refused(`the claim ${object.spec?.claimRef?.name} is still in use`);
+    if (!(await pollUntil(clock, POLL_MS, UNUSED_WAIT_MS, async () => !(await isUsed(object)))))
+      throw new Refused(`the claim ${object.spec?.claimRef?.name} is still in use`);
     return object;
   }
 

@@ -1,4 +1,5 @@
 /** What archives mean for a volume's snapshots and Lease. `VolumeArchivesDeps` has the contract. */
+import { poll } from '../../base/poll.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Clock } from '../../base/clock.js';
 import { nodesOfVolume } from '../../api/storage/claims.js';
@@ -75,19 +76,21 @@ export class ArchiveData {
   async loaded(volume: string): Promise<void> {
     const { clock, leases, log } = this.deps;
     if (!leases.leaseOf(volume)) return;
-    for (const untilMs = clock.monotonicMs() + ACQUIRE_MS; ; await clock.sleep(RETRY_MS)) {
+    await poll(clock, RETRY_MS, ACQUIRE_MS, async (isLate) => {
       try {
         await leases.acquire(volume);
-        return await this.deps.replicator.outdateCopies(volume);
+        await this.deps.replicator.outdateCopies(volume);
       } catch (error) {
         const fields = { volume, error: errorText(error) };
-        if (!this.couldBeUndone(volume))
-          return log.info('lease of a loaded volume not acquired; its first pod will acquire it', fields);
-        if (clock.monotonicMs() < untilMs) continue;
-        const text = `the files of ${volume} are loaded, but an older copy could replace them: ${fields.error}`;
-        throw new VolumeError(text, { cause: error });
+        if (this.couldBeUndone(volume)) {
+          if (!isLate()) return undefined;
+          const text = `the files of ${volume} are loaded, but an older copy could replace them: ${fields.error}`;
+          throw new VolumeError(text, { cause: error });
+        }
+        log.info('lease of a loaded volume not acquired; its first pod will acquire it', fields);
       }
-    }
+      return true;
+    });
   }
 
   private couldBeUndone(volume: string): boolean {

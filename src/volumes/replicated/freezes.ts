@@ -2,7 +2,7 @@
  * Hides the short freezes in which a group's snapshots are taken. A runtime refuses to start a command in a frozen
  * container, which would fail `kubectl exec` and exec probes at random, so the two take turns.
  */
-import { orAfter } from './patience.js';
+import { waitAtMost } from '../../base/at-most.js';
 import type { Clock } from '../../base/clock.js';
 
 /** A command that still runs after this long has been started. */
@@ -35,7 +35,7 @@ export class Freezes {
     const affects = (container: string) => known?.includes(container) ?? true;
     const starting = [...this.commands]
       .filter((one) => affects(one.container) && sinceMs - one.sinceMs < START_MS)
-      .map((one) => Promise.race([one.ended, this.clock.sleep(one.sinceMs + START_MS - sinceMs)]));
+      .map((one) => waitAtMost(this.clock, one.sinceMs + START_MS - sinceMs, one.ended));
     // The end of one freeze would thaw the writers in the middle of another.
     const earlier = [...this.active].filter((one) => one.volumes.some((volume) => volumes.includes(volume)));
     const done = Promise.all([...starting, ...earlier.map(({ ended }) => ended)]).then(work);
@@ -66,7 +66,7 @@ export class Freezes {
   async commandsStarted(): Promise<void> {
     const nowMs = this.clock.monotonicMs();
     const starting = [...this.commands].filter(({ sinceMs }) => nowMs - sinceMs < SLOW_START_MS);
-    await orAfter(this.clock, Promise.all(starting.map(({ ended }) => ended)), undefined, SLOW_START_MS);
+    await waitAtMost(this.clock, SLOW_START_MS, Promise.all(starting.map(({ ended }) => ended)));
   }
 
   /** The volumes whose freeze has lasted long enough to fail a probe. */

@@ -9,6 +9,7 @@
  *
  * If the last copy does not arrive, the copies count as outdated too.
  */
+import { pollUntil } from '../../base/poll.js';
 import { waitAtMost } from '../../base/at-most.js';
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
@@ -99,7 +100,7 @@ export class LastCopies implements Service {
       log.warn('failed to freeze the writers of a volume', { volume, error: errorText(error) }),
     );
     const state = replicator.copyNow(volume);
-    while (state() === 'pending' && hasMajority() && clock.monotonicMs() < untilMs) await clock.sleep(POLL_MS);
+    await pollUntil(clock, POLL_MS, untilMs - clock.monotonicMs(), () => state() !== 'pending' || !hasMajority());
     replicator.reportAll();
     return isFrozen && state() === 'copied' ? replicator.newestCopy(volume) : undefined;
   }

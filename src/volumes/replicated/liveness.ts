@@ -6,6 +6,7 @@
  * challenge into it, and every later read shows that challenge, so the holder's right to write ends 8 s after it at the
  * latest.
  */
+import { waitAtMost } from '../../base/at-most.js';
 import { withTimeout } from '../../base/timeout.js';
 import { errorText } from '../../base/log.js';
 import { isReady } from '../../api/readiness.js';
@@ -17,7 +18,6 @@ import type { Client } from '../../client/client.js';
 import type { Informer } from '../../client/informer.js';
 import { isAwayFor } from './copy-plan.js';
 import { LEASE_NAMESPACE, needsChallenge, volumeOfLease } from './lease-plan.js';
-import { orAfter } from './patience.js';
 import { Refused, type CopyTransport } from './transfer.js';
 import { PROOF_MS, WorkerProofs, type Versions, type WorkerProofsDeps } from './worker-proofs.js';
 
@@ -102,7 +102,7 @@ export class Liveness {
     const nowMs = this.deps.clock.monotonicMs();
     if (!this.proof || this.proof.askedMs < Math.max(sinceMs, nowMs - SHARED_MS)) {
       const versions = this.isWorker(this.node) ? this.asWorker.read(volume) : this.readHeldBy(this.node);
-      this.proof = { askedMs: nowMs, versions: orAfter(this.deps.clock, versions, undefined, PROOF_MS) };
+      this.proof = { askedMs: nowMs, versions: waitAtMost(this.deps.clock, PROOF_MS, versions) };
     }
     const { askedMs, versions } = this.proof;
     return (await versions)?.get(volume) === versionOf(lease) ? askedMs : undefined;

@@ -11,11 +11,11 @@
  */
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { waitAtMost } from '../../base/at-most.js';
 import type { Clock } from '../../base/clock.js';
 import { isRecord } from '../../base/is-record.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { checkVolumeName } from '../pool/volume-pool.js';
-import { orAfter } from './patience.js';
 
 export interface Receipt {
   /**
@@ -38,6 +38,8 @@ export interface ReceiptStore {
  * the Lease again.
  */
 const MAX_TIMES = 16;
+/** How long a renewal waits for the disk. */
+const PATIENCE_MS = 250;
 
 /** The caller makes one change of a volume's receipt at a time. */
 export class Receipts {
@@ -69,7 +71,7 @@ export class Receipts {
     this.known.set(volume, receipt);
     const behind = this.saving.get(volume);
     if (behind) behind.next = receipt;
-    else await orAfter(this.deps.clock, this.saveUntilCurrent(volume, receipt), undefined);
+    else await waitAtMost(this.deps.clock, PATIENCE_MS, this.saveUntilCurrent(volume, receipt));
   }
 
   /** Resolves when the disk has every receipt. */

@@ -2,6 +2,7 @@
  * Manages this node's right to write to replicated volumes: has their Leases taken (`lease-taker.ts`), renewed
  * and released, and grants them to pods. Whatever is asked for one volume applies to its whole group.
  */
+import { waitAtMost } from '../../base/at-most.js';
 import type { Cancel } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
@@ -26,7 +27,6 @@ import {
 import { LeaseSurveyor } from './lease-surveyor.js';
 import { LeaseTaker, type LeaseTakerDeps } from './lease-taker.js';
 import { LeaseWriter, type LeaseWriterDeps } from './lease-writer.js';
-import { orAfter } from './patience.js';
 import type { SnapshotNumber } from './snapshot-number.js';
 
 export interface WriteLeasesDeps extends LeaseWriterDeps, LeaseTakerDeps {
@@ -141,7 +141,7 @@ export class WriteLeases implements Service {
     for (const cancel of this.cancels.splice(0)) cancel();
     await Promise.all([...new Set(this.held.values())].map((held) => held.fenceIfReplaceable()));
     // The next agent recognizes its Leases by the receipts. A disk that hangs must not keep this one from stopping.
-    await orAfter(this.deps.clock, this.writer.receipts.saved(), undefined, STOP_MS);
+    await waitAtMost(this.deps.clock, STOP_MS, this.writer.receipts.saved());
   }
 
   /** Volumes that this node may write to now, with how often each had another holder before. */

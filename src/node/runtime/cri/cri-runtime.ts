@@ -10,6 +10,7 @@ import { randomUUID } from 'node:crypto';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
+import { pollUntil } from '../../../base/poll.js';
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { systemCommand, type Command } from '../../../platform/host/command.js';
@@ -366,10 +367,8 @@ export class CriRuntime implements R.Runtime {
 
   /** Past the limit the node reports the runtime's reason. */
   private async waitForNetwork(): Promise<void> {
-    const { clock } = this.deps;
-    const untilMs = clock.monotonicMs() + NETWORK_READY_MS;
-    while ((await readinessProblem(this.client, STATUS_TIMEOUT_MS)) !== undefined && clock.monotonicMs() < untilMs)
-      await clock.sleep(50);
+    const isReady = async () => (await readinessProblem(this.client, STATUS_TIMEOUT_MS)) === undefined;
+    await pollUntil(this.deps.clock, 50, NETWORK_READY_MS, isReady);
   }
 
   private async watch(cni: CniPlugin, signal: AbortSignal): Promise<void> {

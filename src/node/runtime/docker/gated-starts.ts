@@ -9,6 +9,7 @@ import { link, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { createServer, type Server, type Socket } from 'node:net';
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
+import { poll } from '../../../base/poll.js';
 import { waitAtMost } from '../../../base/at-most.js';
 import type { Clock } from '../../../base/clock.js';
 import { putProgram } from '../../../platform/host/put-program.js';
@@ -185,14 +186,13 @@ const ENGINE_PROCESS = /^\S*(?:runc\0init|crun\0(?:\S*\0)?create)\0/;
  * Whether a container's first process still waits. While it becomes another program it has no command line, or the
  * engine's.
  */
-export async function isWaiting(pid: number, clock: Clock): Promise<boolean> {
-  for (;;) {
+export function isWaiting(pid: number, clock: Clock): Promise<boolean> {
+  return poll(clock, LOOK_MS, Infinity, async () => {
     const command = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
     if (command !== '' && !ENGINE_PROCESS.test(command.slice(0, 4096)))
       return command.startsWith(`${START_TARGET}/${PROGRAM}\0`);
-    if (!(await isAlive(pid))) return false;
-    await clock.sleep(LOOK_MS);
-  }
+    return (await isAlive(pid)) ? undefined : false;
+  });
 }
 
 /** The command line by which a container starts so. */

@@ -18,6 +18,7 @@ import { watch, type FSWatcher } from 'node:fs';
 import { mkdir, stat } from 'node:fs/promises';
 import type { Duplex, Readable } from 'node:stream';
 import { basename } from 'node:path';
+import { poll, pollUntil } from '../../../base/poll.js';
 import { NO_SETTINGS } from '../../../api/skein/image-settings.js';
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/log.js';
@@ -229,23 +230,18 @@ export class ProcessRuntime implements Runtime {
     const state = await this.runningState(id);
     if (!state) return;
     signalProgram(state, 'SIGTERM');
-    const killAtMs = clock.monotonicMs() + graceSeconds * 1000;
-    while (await this.runningState(id)) {
-      if (clock.monotonicMs() >= killAtMs) killGroup(state);
-      await clock.sleep(STOP_POLL_MS);
-    }
+    await poll(clock, STOP_POLL_MS, graceSeconds * 1000, async (isLate) => {
+      if (!(await this.runningState(id))) return true;
+      if (isLate()) killGroup(state);
+      return undefined;
+    });
   }
 
   async askToStop(id: string, seconds: number): Promise<boolean> {
     const { clock } = this.deps;
     const state = await this.runningState(id);
     if (state) signalProgram(state, 'SIGTERM');
-    const lateMs = clock.monotonicMs() + seconds * 1000;
-    while (await this.runningState(id)) {
-      if (clock.monotonicMs() >= lateMs) return false;
-      await clock.sleep(STOP_POLL_MS);
-    }
-    return true;
+    return pollUntil(clock, STOP_POLL_MS, seconds * 1000, async () => !(await this.runningState(id)));
   }
 
   async removeContainer(id: string): Promise<void> {
@@ -292,11 +288,12 @@ export class ProcessRuntime implements Runtime {
   /** A new container still has the machine's root, and a command that entered it would write there. */
   private async awaitPrivateRoot(id: string, pid: number, signal: AbortSignal | undefined): Promise<void> {
     const machine = await stat('/');
-    for (; ; await this.deps.clock.sleep(ROOT_POLL_MS, signal)) {
+    const isPrivate = async () => {
       const root = await stat(`/proc/${pid}/root`).catch(() => undefined);
       if (!root) throw new RuntimeError('ERR_EXEC', `container ${id} is not running`);
-      if (root.dev !== machine.dev || root.ino !== machine.ino) return;
-    }
+      return root.dev !== machine.dev || root.ino !== machine.ino;
+    };
+    await pollUntil(this.deps.clock, ROOT_POLL_MS, Infinity, isPrivate, signal);
   }
 
   /** Output from now on. The input is not connected. */
