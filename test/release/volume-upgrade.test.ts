@@ -1,9 +1,10 @@
 /**
- * PostgreSQL on one replicated volume and on two, through a rolling upgrade from the previous release and a rollback. Run by
+ * PostgreSQL on one replicated volume and on two, through a rolling upgrade from the previous release, a rollback and the step to level 2. Run by
  * `scripts/release-check upgrade`, which names that release's main module in SKEIN_PREVIOUS_PROGRAM.
  */
 import assert from 'node:assert/strict';
-import { linksOf } from '../../src/api/previous-release.js';
+import { isPreviousLayout, linksOf } from '../../src/api/previous-release.js';
+import { isPointer } from '../../src/api/storage/volume-groups.js';
 import { isQuiet } from '../../src/volumes/replicated/lease-plan.js';
 import { postgres } from '../chaos/postgres.js';
 import type { Json } from '../e2e/harness/api.js';
@@ -58,13 +59,18 @@ function upgradeAndRollBack(claims: number): void {
       return reason === 'CopyFollows' && message.startsWith(`written on node h${await writer()}`);
     });
 
+  function skeinOn(host: number, ...words: string[]) {
+    const { program, args, env } = cluster.agent(host).skein(...words, '--kubeconfig', cluster.agent(host).kubeconfig);
+    return must(program, args, { env, timeoutMs: 300_000 });
+  }
+
   async function commit(): Promise<boolean> {
     const row = ++lastRow;
     return (await postgres.commit(place(), row).catch(() => false)) && acknowledged.push(row) > 0;
   }
 
   /** Starts these hosts' agents anew, one after the other, while a client commits. The container must stay. */
-  async function change(hosts: readonly number[], main: string): Promise<void> {
+  async function change(hosts: readonly number[], main: string, then?: () => Promise<unknown>): Promise<void> {
     const containerOf = async () => (await pod()).status.containerStatuses[0].containerID;
     const before = await containerOf();
     const ending = new AbortController();
@@ -82,6 +88,7 @@ function upgradeAndRollBack(claims: number): void {
         const untilMs = performance.now() + 12_000;
         await until('rows are committed', async () => performance.now() > untilMs && (await commit()));
       }
+      await then?.();
     } finally {
       ending.abort();
       await client;
@@ -118,12 +125,7 @@ function upgradeAndRollBack(claims: number): void {
 
   it('is rewound while its copy is on the previous release', async () => {
     const own = await writer();
-    const skein = (...words: string[]) => {
-      const { program, args, env } = cluster
-        .agent(own)
-        .skein(...words, '-n', 'default', '--kubeconfig', cluster.agent(own).kubeconfig);
-      return must(program, args, { env, timeoutMs: 300_000 });
-    };
+    const skein = (...words: string[]) => skeinOn(own, ...words, '-n', 'default');
     const kubectl = (...args: string[]) => cluster.kubectlMust(own, args);
     await kubectl('annotate', 'pvc', '--all', 'volumes.skein.dev/points=true');
     await skein('volume', 'points', '--take');
@@ -163,6 +165,26 @@ function upgradeAndRollBack(claims: number): void {
       acknowledged.slice(0, rewoundRows).filter((row) => !there.has(row)),
       [],
     );
+    await cluster.lab.heal(own);
+  });
+
+  it('runs on when the upgrade is finished, and then fails over', async () => {
+    await cluster.allReady();
+    await copied();
+    // The failover has lost some of the last rows.
+    acknowledged.length = 0;
+    await change(HOSTS, MAIN, async () => {
+      await skeinOn(safe, 'upgrade', '--finish');
+      await until('the Leases are migrated', async () => !(await leases()).some(isPreviousLayout));
+      await until('the database commits', commit);
+    });
+    assert.equal((await leases()).filter(isPointer).length, claims - 1);
+    await copied();
+    const own = await writer();
+    safe = (own % HOSTS.length) + 1;
+    await cluster.lab.cut(own);
+    await until('the database commits elsewhere', async () => (await writer()) !== own && (await commit()));
+    assert.ok((await postgres.rows(place())).includes(acknowledged[0] as number));
     await cluster.lab.heal(own);
   });
 }
