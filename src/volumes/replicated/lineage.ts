@@ -10,7 +10,7 @@
 import { compareNumbers, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
 export interface Term extends SnapshotNumber {
-  /** Empty if it is not known, as for snapshots of releases without lineages. It then matches any id. */
+  /** Empty if it is not known, as on a disk that has no lineage. It then matches any id. */
   readonly id: string;
 }
 

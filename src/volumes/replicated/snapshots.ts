@@ -24,7 +24,7 @@ import { compareNumbers, newestOf, numberText, parseNumber, type SnapshotNumber 
 
 /** Begins the names of snapshots that are there only while a volume is copied. */
 export const CLONE = 'clone-';
-/** Begins the names of points. Releases without points take them for clones, and erase them when they start. */
+/** Begins the names of points. */
 export const POINT = `${CLONE}point-`;
 const DONE = '.done';
 const NEW = '.new';

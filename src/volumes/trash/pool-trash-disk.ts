@@ -1,7 +1,7 @@
 /**
  * The trash on a machine's pool. An entry lies beside the volumes: its data is `.trash-<id>`, and its record is
  * `.record-<id>`. A rename within one directory is atomic, needs no room for data, and is the only rename that btrfs
- * allows for a read-only subvolume. Releases without a trash ignore both names.
+ * allows for a read-only subvolume.
  *
  * A record is written before its data arrives and removed after its data has left, so a crash leaves at worst a record
  * without data, which {@link PoolTrashDisk.load} removes.

@@ -25,8 +25,8 @@ export interface PathStatus {
   readonly via?: string;
   readonly encrypted: boolean;
   /**
-   * Whether probes on this path are answered. Absent when that cannot be known: the other agent is not running or is of
-   * a release without probes, or the first probes are still under way.
+   * Whether probes on this path are answered. Absent when that cannot be known: the other agent is not running or sends
+   * no probes, or the first probes are still under way.
    */
   readonly reachable?: boolean;
   /** Why it is not reachable or not encrypted, or why a slower path is in use, with what to open or install. */
