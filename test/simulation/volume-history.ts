@@ -2,9 +2,7 @@
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
 import { nodesOfVolume } from '../../src/api/storage/claims.js';
 import { lastHolderOf } from '../../src/api/storage/current-copies.js';
-import { groupAt, leaseIn } from '../../src/volumes/replicated/groups.js';
-import { isUnfenced, LEASE_NAMESPACE, leaseNameOf, LINEAGE } from '../../src/volumes/replicated/lease-plan.js';
-import { isPreviousLayout, LINKS } from '../../src/api/previous-release.js';
+import { isUnfenced, LEASE_NAMESPACE, leaseNameOf } from '../../src/volumes/replicated/lease-plan.js';
 import { GIVE_UP } from '../../src/api/storage/lease-notes.js';
 import { DiskImage } from '../simulator/sim-snapshot-disk.js';
 import { SIM_VOLUME, VolumeMachine } from '../simulator/sim-volume-machine.js';
@@ -109,19 +107,10 @@ class History {
         if (author !== machine) machine.isCutOff = false;
       };
     },
-    // A pod that joins two sets of volumes comes or goes. At level 1, a single set loses its links instead.
-    regroup: (machine) => {
+    // A pod that joins two sets of volumes comes or goes.
+    regroup: () => {
       const { world } = this;
-      if (world.parts) return void (world.uses = world.uses ? undefined : world.parts);
-      if (world.volumeNames.length < 2 || !machine.agent?.leases.isRenewed(SIM_VOLUME) || !machine.canWrite) return;
-      if (!world.api.all(LEASES).every(isPreviousLayout) || world.tally.has('level 2')) return;
-      machine.killAgent();
-      const views = world.volumeNames.map((name) => [name, leaseIn(groupAt(name, world.ownLeaseOf), name)] as const);
-      for (const [name, lease] of views) {
-        const metadata = { annotations: { [LINKS]: null, [LINEAGE]: lease?.metadata.annotations?.[LINEAGE] } };
-        void world.api.patch(LEASES, LEASE_NAMESPACE, leaseNameOf(name), 'merge', { metadata });
-      }
-      machine.startAgent();
+      if (world.parts) world.uses = world.uses ? undefined : world.parts;
     },
     'hung pool': (machine) => {
       machine.isHung = true;
