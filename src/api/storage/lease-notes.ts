@@ -3,7 +3,7 @@ import { rfc3339 } from '../../base/rfc3339.js';
 import type { DeepReadonly } from '../object.js';
 import type { Lease } from '../types/coordination-v1.js';
 
-/** The boot of the machine that wrote this version. */
+/** The boot of the machine that wrote this version. Absent, as in an old backup: any boot of the holder may go on. */
 export const INSTANCE = 'volumes.skein.dev/instance';
 /** The holder does not renew the Lease by writes (see `liveness.ts`). */
 export const QUIET = 'volumes.skein.dev/quiet';

@@ -89,6 +89,7 @@ export class LeaseWriter {
   async authorOf(volume: string, lease: Lease | undefined): Promise<Author | undefined> {
     if (lease?.spec?.holderIdentity !== this.node) return undefined;
     const instance = instanceOf(lease);
+    if (instance === undefined) return 'self';
     const isKnown = (await this.receipts.of(volume))?.times.includes(renewedAtOf(lease));
     if (instance === this.deps.instance.id) return isKnown === false ? 'other' : 'self';
     return isKnown ? 'earlier-boot' : 'other';

@@ -8,6 +8,7 @@ import type { Lease } from '../../../../src/api/types/coordination-v1.js';
 import { UnreachableError } from '../../../../src/client/http-connection.js';
 import { Informer } from '../../../../src/client/informer.js';
 import {
+  INSTANCE,
   LEASE_NAMESPACE,
   VOLUME_RENEW_MS,
   renewedAtOf,
@@ -326,6 +327,16 @@ describe('the right to write to a volume', () => {
     for (const boot of ['clone', 'a'])
       await refused(await machine('a', boot, new Map(image), VOLUME_TAKEOVER_MS), /a clone of node a/);
     assert.equal(a.holding().get('v'), 2);
+  });
+
+  it('is adopted by any boot of its holder if it names no instance', async () => {
+    await a.stop();
+    await client.patch(LEASES, LEASE_NAMESPACE, 'volume-v', 'merge', {
+      metadata: { annotations: { [INSTANCE]: null } },
+    });
+    const next = await machine('a', 'second boot');
+    await next.acquire('v');
+    assert.equal(next.holding().get('v'), 2);
   });
 
   it('stays with its frozen writers when all machines were apart, although its holder rejoins last', async () => {
