@@ -8,4 +8,5 @@ export const MIGRATIONS: readonly Migration[] = [
   { number: 22, name: 'root-haproxy', level: 1, load: () => import('./0022-root-haproxy.js') },
   { number: 23, name: 'shared-memory', level: 1, load: () => import('./0023-shared-memory.js') },
   { number: 30, name: 'compose-marks', level: 1, load: () => import('./0030-compose-marks.js') },
+  { number: 90, name: 'volume-groups', level: 2, load: () => import('./0024-volume-groups.js') },
 ];
