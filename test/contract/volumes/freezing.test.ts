@@ -8,7 +8,7 @@ import { mkdir, mkdtemp, rm, rmdir, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir, uptime } from 'node:os';
 import { join } from 'node:path';
 import { systemCommand, type Command } from '../../../src/platform/host/command.js';
-import { machine as endShellGuards } from '../../../src/migrations/0021-shell-guards.js';
+import { machine as endShellGuards } from '../../../src/migrations/0003-shell-guards.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { watchersOf } from '../../../src/platform/host/guard-directory.js';
 import { refusesWrites, unmountBelow } from '../../../src/platform/host/mounts.js';

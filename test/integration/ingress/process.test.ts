@@ -10,7 +10,7 @@ import { runOrThrow } from '../../../src/platform/host/command.js';
 import { launchedCommand } from '../../../src/platform/host/launcher.js';
 import { conf } from '../../../src/node/ingress/emitter.js';
 import { silentLogger } from '../../../src/base/log.js';
-import { machine as endRootHaproxy } from '../../../src/migrations/0022-root-haproxy.js';
+import { machine as endRootHaproxy } from '../../../src/migrations/0004-root-haproxy.js';
 import { removeHaproxy } from '../../../src/node/ingress/haproxy-process.js';
 import { base64, untilPassing, makeCertificate, ProxyBench, type BenchOptions } from './harness.js';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { LEASES } from '../../../src/api/resource.js';
 import { isTorn } from '../../../src/api/storage/lease-notes.js';
 import { seededRandom } from '../../../src/base/random.js';
-import { objects } from '../../../src/migrations/0020-volume-lease-notes.js';
+import { objects } from '../../../src/migrations/0002-volume-lease-notes.js';
 import { migrateObjects, readObjects } from '../../../src/migrations/objects.js';
 import { instanceOf, isQuiet, isUnfenced, planAcquisition } from '../../../src/volumes/replicated/lease-plan.js';
 import { MemoryClient } from '../../simulator/memory-client.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { linkSharedMemory } from '../../../src/migrations/0023-shared-memory.js';
+import { linkSharedMemory } from '../../../src/migrations/0005-shared-memory.js';
 import { SharedMemory } from '../../../src/node/runtime/containerd/shared-memory.js';
 
 describe('the migration of shared memory', () => {
