@@ -10,7 +10,8 @@ import { COPIED_AT, GIVE_UP, LEFT_BEHIND, TORN_FROM, UNCHANGED } from '../../api
 import { isPointer, membersOf, recordsOf } from '../../api/storage/volume-groups.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import { VolumeError } from '../volume-error.js';
-import { leaseIn, lineagesIn, type Group } from './groups.js';
+import type { Group } from './group.js';
+import { leaseIn, lineagesIn } from './groups.js';
 import { beyond, isUnfenced, lineageOf, pointerLease, termOf, type Lineages, type Local } from './lease-plan.js';
 import type { LeaseWriter } from './lease-writer.js';
 import { continued, type Lineage } from './lineage.js';

@@ -8,6 +8,7 @@ import { isPreviousLayout } from '../../api/previous-release.js';
 import { MAX_GROUP } from '../../api/storage/lease-notes.js';
 import { groupOf, memberLineagesOf, membersOf, recordsOf } from '../../api/storage/volume-groups.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
+import type { Group } from './group.js';
 import {
   isMissing,
   lineageOf,
@@ -45,17 +46,6 @@ export function parseSet(text: string): SnapshotSet | undefined {
 }
 
 type LeaseOf = (volume: string) => Lease | undefined;
-
-/** A volume that is on its own is a group of one. */
-export interface Group {
-  /** The volume whose Lease is the record. */
-  readonly name: string;
-  readonly lease: Lease | undefined;
-  /** All members, beginning with {@link name}. */
-  readonly volumes: readonly string[];
-  /** The Leases of the other volumes that the record names, members or not. */
-  readonly leases: ReadonlyMap<string, Lease | undefined>;
-}
 
 export function groupAt(volume: string, leaseOf: LeaseOf): Group {
   const volumes = groupOf(volume, leaseOf);

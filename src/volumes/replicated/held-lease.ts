@@ -12,7 +12,8 @@ import { KeyedMutex } from '../../base/keyed-mutex.js';
 import { isRefusal } from '../../client/http-connection.js';
 import { VolumeError } from '../volume-error.js';
 import { allEnded, lineageFrom, lineagesFrom, unsettled, type GroupWriter } from './group-writer.js';
-import { isSameGroup, leaseIn, lineagesIn, type Group } from './groups.js';
+import type { Group } from './group.js';
+import { isSameGroup, leaseIn, lineagesIn } from './groups.js';
 import { LeaseFence, type LeaseFenceDeps } from './lease-fence.js';
 import {
   abandonedAt,

@@ -1,7 +1,8 @@
 /** Gathers what the acquisition of a Lease depends on: this disk, the last holder, and how long it has been silent. */
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { Informer } from '../../client/informer.js';
-import { leaseIn, type Group, type Survey } from './groups.js';
+import type { Group } from './group.js';
+import { leaseIn, type Survey } from './groups.js';
 import type { HeldLeaseDeps } from './held-lease.js';
 import { idleMsOf, isQuiet, lastHolderOf } from './lease-plan.js';
 import type { LeaseWriter, LeaseWriterDeps } from './lease-writer.js';

@@ -5,7 +5,8 @@
 import { COPIED_AT, GIVE_UP, LEFT_BEHIND, STOPPED_AT, UNCHANGED } from '../../api/storage/lease-notes.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import { lineageFrom, lineagesFrom } from './group-writer.js';
-import { planGroup, type Group, type GroupStep, type Survey } from './groups.js';
+import type { Group } from './group.js';
+import { planGroup, type GroupStep, type Survey } from './groups.js';
 import type { Holdings, HoldingsDeps } from './holdings.js';
 import {
   beyond,

@@ -12,7 +12,8 @@ import type { Client } from '../../client/client.js';
 import type { ClusterLevel } from '../../client/cluster-level.js';
 import { isRefusal } from '../../client/http-connection.js';
 import { VolumeError } from '../volume-error.js';
-import { groupAt, type Group } from './groups.js';
+import type { Group } from './group.js';
+import { groupAt } from './groups.js';
 import {
   CHALLENGED,
   heldLease,

@@ -4,7 +4,7 @@
  */
 import { groupNotes, isPreviousLayout, linksOf } from '../../api/previous-release.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
-import type { Group } from './groups.js';
+import type { Group } from './group.js';
 import {
   FINAL_SNAPSHOT,
   INCOMPLETE,

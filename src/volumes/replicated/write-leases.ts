@@ -11,7 +11,8 @@ import { recordNameOf } from '../../api/storage/volume-groups.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import { VolumeBusyError } from '../mounts/payloads.js';
 import { VolumeError } from '../volume-error.js';
-import { groupAt, leaseIn, type Group, type GroupStep } from './groups.js';
+import type { Group } from './group.js';
+import { groupAt, leaseIn, type GroupStep } from './groups.js';
 import { Holdings } from './holdings.js';
 import {
   abandonedAt,
