@@ -7,6 +7,7 @@ import { commentProblems } from './comments.mjs';
 import { checkErasure } from './erasure.mjs';
 import { errorProblems } from './errors.mjs';
 import { listenerProblems } from './listeners.mjs';
+import { pastProblems } from './past.mjs';
 import { checkRegexes } from './regexes.mjs';
 import { tenantProblems } from './tenants.mjs';
 import { uidProblems } from './uids.mjs';
@@ -107,6 +108,10 @@ report(
 report(
   'no uid is defaulted',
   sources.flatMap((file) => uidProblems(file, readFileSync(file, 'utf8'))),
+);
+report(
+  'only migrations know of other releases',
+  sources.flatMap((file) => pastProblems(file, readFileSync(file, 'utf8'))),
 );
 report('regular expressions are linear', checkRegexes(sources));
 process.exit(failed ? 1 : 0);

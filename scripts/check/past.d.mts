@@ -1,0 +1,1 @@
+export function pastProblems(file: string, text: string): string[];
