@@ -2,7 +2,11 @@ import assert from 'node:assert/strict';
 import { pastProblems } from '../../../scripts/check/past.mjs';
 
 describe('the rule for other releases', () => {
-  for (const text of ['// An older peer sends no name.', '/** Earlier releases stored it. */', '// 0.3.0 wrote this.']) {
+  for (const text of [
+    '// An older peer sends no name.',
+    '/** Earlier releases stored it. */',
+    '// 0.3.0 wrote this.',
+  ]) {
     it(`refuses ${JSON.stringify(text)} outside the migrations`, () => {
       assert.match(pastProblems('src/a.ts', `\n${text}`).join(), /^src\/a\.ts:2: /);
       assert.deepEqual(pastProblems('src/migrations/0001-a.ts', text), []);
