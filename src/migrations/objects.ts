@@ -25,10 +25,10 @@ export async function readObjects(client: Pick<Client, 'list'>, { reads }: Objec
     [...(found.get(groupResourceOf(resource))?.values() ?? [])] as Stored<T>[];
 }
 
-async function write(client: Writer, { verb, resource, object }: Change): Promise<void> {
-  if (verb !== 'delete') return void (await client[verb](resource, object));
+function write(client: Writer, { verb, resource, object }: Change): Promise<unknown> {
+  if (verb !== 'delete') return client[verb](resource, object);
   const { namespace = '', name, uid, resourceVersion } = (object as Stored<KubeObject>).metadata;
-  await client.delete(resource, namespace, name, { preconditions: { uid, resourceVersion } });
+  return client.delete(resource, namespace, name, { preconditions: { uid, resourceVersion } });
 }
 
 /** Resolves with the number of writes, once nothing is left to change. */
