@@ -105,7 +105,7 @@ async function upgradeAll(archives: readonly Archive[], flags: ConnectionFlags, 
     );
   for (const { name } of peers) {
     const peer = clients.get(name);
-    if (peer) await upgradeOne({ name, client: peer, size: peers.length });
+    if (peer) await upgradeOne({ name, client: peer, members: status.view?.members ?? peers.map(({ id }) => id) });
   }
   say('all peers run the new build');
   for (const { name } of status.peers.filter(({ witness }) => witness)) {
@@ -180,10 +180,8 @@ async function checkPeer(name: string, client: HttpClient, outcome = 'nothing wa
 interface Target {
   readonly name: string;
   readonly client: HttpClient;
-  /**
-   * Peers that it must see when it is whole; absent for a worker or a witness, which answers through a peer.
-   */
-  readonly size?: number;
+  /** Peers and witnesses that it must see when it is whole. Absent for a worker or a witness. */
+  readonly members?: readonly string[];
 }
 
 async function upgradePeer(
@@ -208,7 +206,7 @@ async function upgradePeer(
       continue;
     }
     // No machine takes a build from a worker.
-    if (target.size !== undefined) sources.set(archive.hash, name);
+    if (target.members !== undefined) sources.set(archive.hash, name);
     if (build === was) return say(`${name}: runs ${build} already`);
     await untilWhole(target, build, context);
     return say(`${name}: runs ${build}`);
@@ -236,18 +234,18 @@ async function send({ connection }: HttpClient, { file, hash }: Archive, source:
 }
 
 /** Waits until the peer runs the build permanently and sees all the others. Throws if it rolled back, or on timeout. */
-async function untilWhole({ name, client, size }: Target, build: string, { clock }: CliContext): Promise<void> {
+async function untilWhole({ name, client, members }: Target, build: string, { clock }: CliContext): Promise<void> {
   await poll(clock, POLL_MS, PEER_LIMIT_MS, async (isLate) => {
     const state = await ask<UpgradeState>(client, PATH);
     if (state?.failed !== undefined) {
       throw new CliError(
-        `${name} rolled back to ${state.build}: ${state.failed}. The remaining ${size === undefined ? 'machines' : 'peers'} were not upgraded`,
+        `${name} rolled back to ${state.build}: ${state.failed}. The remaining ${members === undefined ? 'machines' : 'peers'} were not upgraded`,
       );
     }
     if (state?.build === build && !state.onTrial) {
-      if (size === undefined) return true;
+      if (members === undefined) return true;
       const status = await ask<Status>(client, '/skein/v1/status');
-      if (status?.view?.members.length === size) return true;
+      if (members.every((id) => status?.view?.members.includes(id))) return true;
     }
     if (isLate()) {
       throw new CliError(
