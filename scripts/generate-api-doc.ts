@@ -28,6 +28,7 @@ import { rebootRoutes } from '../src/features/reboots/feature.js';
 import { rebalancingRoutes } from '../src/features/rebalancing/feature.js';
 import { rotationRoutes } from '../src/features/rotation/feature.js';
 import { workerRoutes } from '../src/features/workers/peer/routes.js';
+import { PROJECT_DEFINITION } from '../src/api/skein/projects.js';
 
 export const API_DOC_PATH = fileURLToPath(new URL('../docs/reference/api-reference.md', import.meta.url));
 
@@ -83,8 +84,8 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'GET alerts': ['the receivers of [alerts](../operate/alerts.md), without their URLs, and the alerts that are firing'],
   'POST alerts/test': ['sends a test message to all receivers, or to the one that `receiver` names'],
   'POST projects/*': [
-    '`projects/NAMESPACE/PROJECT/COMMAND` runs `restart`, `stop`, `start`, `rollback`, `rollbackData` or `rewind?to=MILLISECONDS` for the [dashboard](../operate/dashboard.md#operate-a-compose-project), or lists `versions`; `?dryRun=true`. The answer is JSON lines',
-    "`patch` on the namespace's `deployments`, or `list` on its `secrets` for `versions`. The command uses the request's bearer token",
+    '`projects/NAMESPACE/PROJECT/CALL`. Clients read the `state` of a [project](../apps/compose-operations.md), and `submit`, `follow` or `cancel` an operation. For the [dashboard](../operate/dashboard.md#operate-a-compose-project) a peer plans `restart`, `stop`, `start`, `rollback`, `rollbackData` or `rewind` (`?to=`, `?dryRun=true`, `?after=`), or lists `versions`, and answers in JSON lines',
+    "`patch` on the namespace's `deployments`, or `list` on its `secrets` for `versions`. Each request of an operation is authorized as its user's",
   ],
   'POST project-data/*': [
     "`project-data/NAMESPACE/ACTION` lists, takes, drops, copies, compares with or rewinds to [points](../storage/rewind.md), and lists or restores the namespace's entries of the trash",
@@ -116,6 +117,7 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
 /** The definitions that skein installs, by when it does. */
 const DEFINITIONS: readonly (readonly [installed: string, definitions: readonly unknown[]])[] = [
   ['always', SNAPSHOT_DEFINITIONS],
+  ['with the first Compose project', [PROJECT_DEFINITION]],
   ['unless you [install your own](../network/gateway-api.md#install-your-own-definitions)', gatewayDefinitions()],
   ['with the first [backup schedule](../storage/backup.md)', BACKUP_DEFINITIONS],
   [

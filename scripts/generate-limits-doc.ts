@@ -51,6 +51,8 @@ const ROWS: Record<string, Record<string, string>> = {
     'Distinct inter-pod': 'api/placement/rules-size AFFINITY_BUDGET.limit',
     'Affinity terms': 'api/placement/rules-size MAX_RULES_SIZE',
     'Exec, attach': 'node/kubelet/server/kubelet-server STREAM_BUDGET.limit',
+    'Operations on Compose': 'features/compose/projects/operation-calls MAX_OPERATIONS_PER_NAMESPACE',
+    'Plan of one operation': 'api/skein/projects MAX_OPERATION_BYTES',
   },
   network: {
     'Round trip of a path': 'node/network/paths/prober MAX_ANSWER_AGE_MS',

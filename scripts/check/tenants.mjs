@@ -13,6 +13,7 @@ const ALLOWED = {
   'backups/controllers/clean-up.ts': [1, 'it collects the names of claims'],
   'backups/controllers/path-restore.ts': [1, "an administrator's restore looks for the users of a path"],
   'backups/controllers/restore-controller.ts': [3, "the supervised step of an administrator's restore"],
+  'compose/projects/controller.ts': [2, 'its controller has one key for each project, and only peers write them'],
   'federation/protection/readiness/rehearsal.ts': [2, 'the names of classes, and one sum of the requests of pods'],
   'federation/records/controller.ts': [4, 'its controller has one key for each namespace'],
   'federation/services/catalog.ts': [4, 'its controllers have one key for each namespace'],

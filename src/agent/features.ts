@@ -7,7 +7,7 @@ import { createAlerts } from '../features/alerts/feature.js';
 import { NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
 import { createBackups } from '../features/backups/feature.js';
-import { createProjectCommands } from '../features/compose/projects/feature.js';
+import { createProjects } from '../features/compose/projects/feature.js';
 import { createBuilds } from '../features/builds/feature.js';
 import { combineFeatures } from '../features/feature.js';
 import { createFederation } from '../features/federation/feature.js';
@@ -65,7 +65,7 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
   const shutdown = createShutdown(base, { mesh, replica });
   const reboots = createReboots({ ...base, replica, calls: servers.calls });
   const server = `https://${config.listenAddress ?? '127.0.0.1'}:${config.apiPort}`;
-  const projects = createProjectCommands({ ownApi: () => ({ server, ca: keyring.trustedPem }) });
+  const projects = createProjects({ ...base, client, replica, server, keyring });
   const warnings = (): PeerWarnings[] => [...coreWarnings(peer), ...all.warnings()];
   const { problems, ...noticed } = createPeerProblems(base, peer, warnings);
   const alerts = createAlerts({ ...base, replica, problems, fresh: () => reads.fresh(undefined), nodeName, clusterId });

@@ -80,9 +80,6 @@ export function registeredMinorOf(version: unknown): number | undefined {
 /** On every workload. Without it, `up` of 0.5.0 takes the project's empty directories out of the workload's mounts. */
 export const WORKLOAD_MARKS = { 'compose.skein.dev/empty-directories': 'true' };
 
-/** 0.5.0 reads the record of an unfinished deployment only if this separates the numbers in its name, and not dots. */
-export const DEPLOYMENT_RECORD_SEPARATOR = '-';
-
 /** In a Git source's status. Without it, 0.5.0 refuses `git deploy` and the variables of single projects. */
 export const RUNNER_ANNOUNCEMENT = { level: 1 };
 
@@ -169,3 +166,13 @@ export function inLayout(lease: Lease, volume: string, isPrevious: boolean): Lea
 
 /** What a released Lease keeps of that layout. */
 export const GROUP_NOTES = [GROUP, LINKS];
+
+// Compose's operations.
+
+/** The ConfigMap that a client of 0.5.0 leaves with a rewind that it has not finished. Some volumes may be rewound. */
+export const interruptedRewindOf = (project: string, namespace: string) => ({
+  name: `${project}.rewind`,
+  advice:
+    `a rewind of the project ${project} in the namespace ${namespace} was interrupted: finish it with skein rewind of ` +
+    `${PREVIOUS_RELEASE}, or delete the ConfigMap ${project}.rewind and rewind all its volumes again`,
+});

@@ -51,6 +51,7 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
       summary: 'Return a Compose project to its previous version',
       load: () => import('./commands/rollback.js'),
     },
+    { name: 'cancel', summary: "End a project's running operation", load: () => import('./commands/cancel.js') },
     {
       name: 'rewind',
       summary: "Return a project's data to an earlier time",

@@ -33,6 +33,8 @@ export interface HttpConnectionOptions {
   readonly key?: string | undefined;
   /** Instead of those three, which are parsed again for each connection. */
   readonly secureContext?: SecureContext;
+  /** Sent with every request. */
+  readonly headers?: Readonly<Record<string, string | string[]>>;
   /** Bearer token. */
   readonly token?: string | undefined;
   /** The name the server's certificate must carry, when it is not the URL's host. */
@@ -301,7 +303,8 @@ export class HttpConnection {
 
   private requestOptions(call: HttpCall): RequestOptions {
     const { token, userAgent } = this.options;
-    const headers: Record<string, string | number> = {
+    const headers: Record<string, string | string[] | number> = {
+      ...this.options.headers,
       ...call.headers,
       Accept: call.accept ?? 'application/json',
       'User-Agent': userAgent ?? 'skein',

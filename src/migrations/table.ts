@@ -8,5 +8,6 @@ export const MIGRATIONS: readonly Migration[] = [
   { number: 4, name: 'root-haproxy', level: 1, load: () => import('./0004-root-haproxy.js') },
   { number: 5, name: 'shared-memory', level: 1, load: () => import('./0005-shared-memory.js') },
   { number: 6, name: 'compose-marks', level: 1, load: () => import('./0006-compose-marks.js') },
-  { number: 7, name: 'volume-groups', level: 2, load: () => import('./0007-volume-groups.js') },
+  { number: 7, name: 'project-objects', level: 1, load: () => import('./0007-project-objects.js') },
+  { number: 8, name: 'volume-groups', level: 2, load: () => import('./0008-volume-groups.js') },
 ];

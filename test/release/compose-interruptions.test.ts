@@ -1,4 +1,4 @@
-/** Deployments whose `up` or Git runner is killed, with real containers. */
+/** Deployments whose `up`, agent or Git runner is killed, with real containers. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -44,8 +44,9 @@ describe('an interrupted deployment', function () {
 
   const secrets = async (namespace: string): Promise<Json[]> =>
     (await get(`/api/v1/namespaces/${namespace}/secrets`)).items;
-  const records = async (namespace: string) =>
-    (await secrets(namespace)).filter(({ metadata }) => metadata.name.includes('.deployment.'));
+  const statusOf = async (name: string) =>
+    (await get(`/apis/compose.skein.dev/v1/namespaces/${name}/projects/${name}`)).status;
+  const endOf = async (name: string) => (await until(async () => (await statusOf(name)).operation.outcome)).value;
   /** Those of `api` and `web`. */
   async function versions(namespace: string): Promise<string> {
     const { items } = await get(`/apis/apps/v1/namespaces/${namespace}/deployments`);
@@ -88,40 +89,43 @@ describe('an interrupted deployment', function () {
     });
     after(() => user('down'));
 
-    it('is taken back whole by the next up', async () => {
+    it('is taken back whole without its client', async () => {
       await write('bad');
       await killAt('up', 'bad,bad');
-      assert.match(await user('up'), /Continuing the deployment[^]*The update was rolled back\./);
-      assert.deepEqual([await versions('shop'), await records('shop')], ['one,one', []]);
+      assert.deepEqual([await endOf('shop'), await versions('shop')], ['Failed', 'one,one']);
+      assert.match(await user('history'), /^2 .*system:serviceaccount:shop:user/m);
     });
 
-    it('is finished by the next rollback', async () => {
+    it('is finished without its client, and after a restart of the agent', async () => {
       await write('two');
       assert.match(await user('up'), /is up/);
       await killAt('rollback', 'one,two');
-      assert.match(await user('rollback'), /is rolled back/);
-      assert.deepEqual([await versions('shop'), await records('shop')], ['one,one', []]);
+      await cluster.agent(1).kill();
+      await cluster.agent(1).start();
+      await cluster.allReady();
+      await kubectl('-n', 'shop', 'wait', 'project/shop', '--for=condition=Ready', '--timeout=55s');
+      assert.equal(await versions('shop'), 'one,one');
     });
 
-    it('does not confuse the previous release, which deletes its record', async function () {
+    it('does not confuse the previous release', async function () {
       if (!PREVIOUS) return this.skip();
       await write('bad');
       await killAt('up', 'bad,bad');
-      assert.match(await user('rollback --dry-run', PREVIOUS), /changed since its last successful up/);
+      assert.equal(await endOf('shop'), 'Failed');
       await write('three');
       assert.match(await user('up', PREVIOUS), /is up/);
-      assert.deepEqual([await versions('shop'), await records('shop')], ['three,three', []]);
+      assert.equal(await versions('shop'), 'three,three');
       assert.match(await user('rollback'), /is rolled back/);
       assert.equal(await versions('shop'), 'one,one');
     });
 
-    it('is not needed where a quota has no room for it', async () => {
+    it('needs no room in the quota for its progress', async () => {
       const { length } = await secrets('shop');
       await kubectl('-n', 'shop', 'create', 'quota', 'few', `--hard=secrets=${length + 2}`);
       await until(async () => (await get('/api/v1/namespaces/shop/resourcequotas/few')).status.used);
       await write('four');
       const text = await user('up');
-      assert.match(text, /progress of this deployment could not be recorded.*exceeded quota/);
+      assert.match(text, /this version could not be recorded.*exceeded quota/);
       assert.match(text, /is up/);
     });
   });
@@ -150,22 +154,24 @@ describe('an interrupted deployment', function () {
       await receiver.close();
     });
 
-    it('is taken back whole by its replacement', async () => {
+    it('is taken back whole while the runner is replaced', async () => {
       const commit = await push('bad');
       await reaches('bank', 'bad,bad');
       await killRunner();
       await ends('bank', commit, 'Failed');
-      assert.match(await git(['logs', 'bank']), /Continuing the deployment/);
-      assert.deepEqual([await versions('bank'), await records('bank'), runsOf('one')], ['one,one', [], 1]);
+      assert.match(await git(['logs', 'bank']), /The update was rolled back/);
+      assert.deepEqual([await versions('bank'), await endOf('bank'), runsOf('one')], ['one,one', 'Failed', 1]);
     });
 
     it('is not tried again if it was being taken back', async () => {
       const commit = await push('bad-again');
-      await until(async () => JSON.stringify(await records('bank')).includes('undoing'));
+      await reaches('bank', 'bad-again,bad-again');
+      const { id } = (await statusOf('bank')).operation;
+      await reaches('bank', 'one,one');
       await killRunner();
       assert.match((await ends('bank', commit, 'Failed')).message ?? '', /^web: it exited with 1/);
-      assert.doesNotMatch(await git(['logs', 'bank']), /^update deployment/m);
-      assert.deepEqual([await versions('bank'), await records('bank'), runsOf('one')], ['one,one', [], 1]);
+      assert.equal((await statusOf('bank')).operation.id, id);
+      assert.deepEqual([await versions('bank'), await endOf('bank'), runsOf('one')], ['one,one', 'Failed', 1]);
     });
 
     it('is finished after an upgrade, which replaces only a runner of another release', async () => {

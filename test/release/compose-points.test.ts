@@ -176,6 +176,15 @@ describe('three databases and a bad migration', function () {
     await have(rows);
   });
 
+  it('undoes a failed update with its data, and not the version before it', async () => {
+    await order();
+    assert.equal((await update('broken')).code, 1);
+    await have('dropped');
+    await skein('rollback', '-p', 'shop', '--data', '--yes');
+    await have(rows);
+    assert.equal(await version(), '1');
+  });
+
   it('starts a copy of the past beside the project, with its built image', async () => {
     await order();
     await skein('volume', 'points', '-p', 'shop', '--take');
@@ -208,14 +217,14 @@ describe('three databases and a bad migration', function () {
       );
       if (victim === 'command') child.kill('SIGKILL');
       else await cluster.agent(writer).kill();
-      assert.notDeepEqual(await closed, [0, null], output);
       if (victim === 'agent')
         await cluster
           .agent(writer)
           .start()
           .then(() => cluster.allReady());
-      assert.match((await project.skein('start')).stderr, /a rewind of this project was interrupted/);
-      await until('it is finished', () => skein('rewind', '-p', 'shop', '--yes'));
+      const [code] = await closed;
+      assert.equal(code, victim === 'agent' ? 0 : null, output);
+      await until('it is finished', () => kubectl('wait', 'project/shop', '--for=condition=Ready', '--timeout=30s'));
       await have(rows - 1);
       await skein('rewind', '-p', 'shop', '--undo', '--yes');
       await have(rows);

@@ -7,7 +7,7 @@ import { GIVE_UP, RECORD } from '../../src/api/storage/lease-notes.js';
 import { failoverText, pendingFailovers } from '../../src/api/storage/pending-failovers.js';
 import { membersOf } from '../../src/api/storage/volume-groups.js';
 import type { Lease } from '../../src/api/types/coordination-v1.js';
-import { objects as migration } from '../../src/migrations/0007-volume-groups.js';
+import { objects as migration } from '../../src/migrations/0008-volume-groups.js';
 import { groupAt, leaseIn } from '../../src/volumes/replicated/groups.js';
 import {
   instanceOf,

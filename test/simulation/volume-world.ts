@@ -20,7 +20,7 @@ import { COPIES_LABEL, WORKER_KUBELET } from '../../src/api/workers/nodes.js';
 import { rfc3339 } from '../../src/base/clock.js';
 import { silentLogger, type Logger } from '../../src/base/log.js';
 import { seededRandom } from '../../src/base/random.js';
-import { objects as groupMigration } from '../../src/migrations/0007-volume-groups.js';
+import { objects as groupMigration } from '../../src/migrations/0008-volume-groups.js';
 import { readObjects } from '../../src/migrations/objects.js';
 import {
   finalSnapshotOf,

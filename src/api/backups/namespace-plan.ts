@@ -36,6 +36,8 @@ export interface NamespacePlan {
 }
 
 const NEVER_RESTORED = new Set([
+  // A migration makes it again, without the operation that was running.
+  'compose.skein.dev/projects',
   '/events',
   'events.k8s.io/events',
   'coordination.k8s.io/leases',

@@ -98,6 +98,8 @@ export const VOLUME_METHODS = {
       targets: z.array(z.object({ volume: name, toMs: number, orCopy: optionalFlag })),
       atMs: number,
       version: pointVersion,
+      /** It takes back the rewinds whose own points are the targets, as far as they have come. */
+      isReturn: optionalFlag,
     },
     result: { json: z.array(name) },
   },

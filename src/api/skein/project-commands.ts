@@ -1,9 +1,7 @@
 /** How the dashboard has a peer run a command on a Compose project (ADR 79). */
 import type { PointCause } from '../storage/points.js';
 
-/** `POST PROJECTS_PATH/NAMESPACE/PROJECT/COMMAND` answers with one {@link ProjectMessage} on each line. */
-export const PROJECTS_PATH = '/skein/v1/projects';
-
+/** `POST /skein/v1/projects/NAMESPACE/PROJECT/COMMAND` answers with one {@link ProjectMessage} on each line. */
 export const PROJECT_COMMANDS = ['restart', 'stop', 'start', 'rollback', 'rollbackData', 'rewind', 'versions'] as const;
 export type ProjectCommand = (typeof PROJECT_COMMANDS)[number];
 
@@ -14,17 +12,30 @@ export interface ProjectRequest {
   readonly command: ProjectCommand;
   /** `?dryRun=true`: the plan is checked and described, and nothing is changed. */
   readonly isDryRun: boolean;
-  /** `?to=MILLISECONDS`: the point of `rewind`. */
-  readonly toMs?: number | undefined;
+  /** `?to=`: the point of `rewind` in milliseconds, or the number of the version of a rollback. */
+  readonly to?: number | undefined;
+  /** `?after=`, from the `plan` of the dry run: the command is refused if another operation has come since. */
+  readonly after?: string | undefined;
 }
+
+/** `Failed`: what it had deployed was left. `Undone`: it has failed, and was taken back. */
+export const VERSION_OUTCOMES = ['Deployed', 'Failed', 'Undone'] as const;
 
 /** A recorded version, without the contents of its variables and files. */
 export interface VersionSummary {
+  readonly number: number;
   readonly time: string;
-  /** Whether the project's workloads are those of this version. */
+  readonly outcome: (typeof VERSION_OUTCOMES)[number];
+  readonly author?: string | undefined;
+  readonly commit?: string | undefined;
+  /** The version to which it has rolled back. */
+  readonly of?: number | undefined;
+  /** The reason, and the last lines of the log. */
+  readonly failure?: string | undefined;
+  /** No later one has stayed. */
   readonly isDeployed: boolean;
-  /** Whether a rollback would return to it, and a point has its data. */
-  readonly hasData?: boolean;
+  /** A point has the data as this version left it. */
+  readonly hasData: boolean;
   readonly services: readonly { readonly name: string; readonly images: readonly string[] }[];
 }
 
@@ -34,13 +45,16 @@ export interface PointSummary {
   readonly volumes: readonly string[];
 }
 
-/** An answer without `end` was cut off, so the result of the command is unknown. */
+export interface ProjectHistory {
+  /** The newest first. */
+  readonly versions: readonly VersionSummary[];
+  readonly points: readonly PointSummary[];
+  readonly notes: readonly string[];
+}
+
+/** An answer without `end` was cut off. The operation goes on. */
 export type ProjectMessage =
   | { readonly type: 'progress' | 'warning' | 'failure'; readonly text: string }
-  | {
-      readonly type: 'versions';
-      readonly versions: readonly VersionSummary[];
-      readonly points?: readonly PointSummary[];
-      readonly notes?: readonly string[];
-    }
+  | { readonly type: 'plan'; readonly after: string }
+  | ({ readonly type: 'versions' } & ProjectHistory)
   | { readonly type: 'end'; readonly ok: boolean };

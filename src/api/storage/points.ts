@@ -86,6 +86,8 @@ export interface RewindTarget {
   readonly claim: string;
   readonly uid: string;
   readonly toMs: number;
+  /** Its writer was lost already when the rewind was planned. */
+  readonly isCopy?: boolean | undefined;
 }
 
 export const pointText = (atMs: number): string => new Date(atMs).toISOString();

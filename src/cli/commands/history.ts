@@ -1,11 +1,12 @@
-/** `skein history`: who changed which fields of an object, and when, as far as the queried peer's history goes. */
+/** `skein history`: a project's versions, or who changed an object, as far as the queried peer's history goes. */
 import { Option, type Command } from 'commander';
-import { addConnectionOptions, type ConnectionFlags } from '../connection.js';
+import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { columns } from '../printers/columns.js';
 import { fieldLine, type ShownField } from '../../base/field-changes.js';
 import { jsonText } from '../printers/documents.js';
 import { pastOf } from '../object-history.js';
+import { addProjectOptions, type ProjectFlags } from '../compose/project-flags.js';
 
 /** What `GET /skein/v1/history/…` answers. */
 interface History {
@@ -19,15 +20,17 @@ interface History {
   }[];
 }
 
-type Flags = ConnectionFlags & { readonly namespace?: string; readonly output?: 'json' };
+type Flags = ProjectFlags & { readonly output?: 'json' };
 
 export function configure(command: Command, context: CliContext): void {
-  addConnectionOptions(command)
-    .description('Show who changed which fields of an object, and when: `skein history deploy/web`.')
-    .argument('<type-and-name...>', 'One object: deploy/web, or deploy web')
-    .option('-n, --namespace <name>', 'Namespace (default: from the kubeconfig)')
+  addConnectionOptions(addProjectOptions(command))
+    .description(
+      'Show the versions of a Compose project. With an object, show who changed which of its fields, and when: `skein history deploy/web`.',
+    )
+    .argument('[type-and-name...]', 'One object: deploy/web, or deploy web')
     .addOption(new Option('-o, --output <format>', 'Output format').choices(['json']))
     .action(async (args: string[], flags: Flags) => {
+      if (args.length === 0) return (await import('../compose/versions.js')).showVersions(flags, context);
       const history = await pastOf<History>(args, flags, context, {});
       context.stdout.write(flags.output === 'json' ? jsonText(history) : text(history));
     });

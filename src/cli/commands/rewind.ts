@@ -49,11 +49,12 @@ export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command).action(async (volumes: string[], flags: Flags) => {
     const to = flags.undo ? 'undo' : flags.to === undefined ? undefined : wishOf(flags.to);
     const { as, dryRun } = flags;
-    if (as !== undefined && (to === undefined || dns1123Label(as).length > 0 || as.startsWith('kube-')))
-      throw new UsageError('--as takes the name of a namespace, and needs --to or --undo');
+    if (to === undefined) throw new UsageError('name the time with --to, such as --to 20m; see skein volume points');
+    if (as !== undefined && (dns1123Label(as).length > 0 || as.startsWith('kube-')))
+      throw new UsageError('--as takes the name of a namespace');
     const { session, isNamespace } = await openData(flags, context);
     const request = { volumes, isNamespace, dryRun };
-    if (as !== undefined && to !== undefined) await rewindCopy(session, { ...request, to, namespace: as });
+    if (as !== undefined) await rewindCopy(session, { ...request, to, namespace: as });
     else await rewind(session, { ...request, to, approve: (question) => confirm(question, flags, context) });
   });
 }

@@ -1,6 +1,6 @@
 /** Docker Compose takes the flags that choose a project before the command: `skein -f prod.yaml up`. */
 
-const COMMANDS = 'up down ps run restart rollback stop start pull build logs exec'.split(' ');
+const COMMANDS = 'up down ps run restart rollback rewind cancel history stop start pull build logs exec'.split(' ');
 /** `logs`, `exec` and `run` give the short flags other meanings. */
 const SHORT = new Map([
   ['-f', '--file'],

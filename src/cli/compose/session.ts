@@ -12,6 +12,8 @@ import { environmentOf } from './environment.js';
 import { openProject, type DeployedProject } from './operations/deployed.js';
 import { timeoutOf, type ProjectFlags } from './project-flags.js';
 import { diskFiles, explained, loadProject } from './project.js';
+import { printable } from '../../base/printable.js';
+import { objectName } from '../../compose/translate/names.js';
 
 export interface SessionFlags extends ProjectFlags {
   readonly timeout: string;
@@ -20,11 +22,23 @@ export interface SessionFlags extends ProjectFlags {
   readonly t?: string;
 }
 
+/** The operation is the cluster's, so Ctrl-C ends only this command. */
+function sayingOnInterrupt({ project, namespace }: Session['client'], context: CliContext): Disposable {
+  const where = `-p ${printable(project)}${namespace === objectName(project) ? '' : ` -n ${namespace}`}`;
+  const stop = context.onInterrupt?.((exitCode) => {
+    context.stderr.write(`\nThe operation goes on in the cluster. To end it, run skein cancel ${where}\n`);
+    process.exit(exitCode);
+  });
+  return { [Symbol.dispose]: () => stop?.() };
+}
+
 export async function openSession(flags: SessionFlags, context: CliContext, project?: Project) {
   const timeoutMs = timeoutOf(flags);
   if (flags.t !== undefined) context.stderr.write('Warning: -t has no effect; set stop_grace_period in the file\n');
   const deployed = await openProject(project ? { ...flags, projectName: project.name } : flags, context);
-  const session: Session = { ...environmentOf(context), client: deployed.client, timeoutMs, accepts: flags.accept };
+  const { client } = deployed;
+  const whileOperating = () => sayingOnInterrupt(client, context);
+  const session: Session = { ...environmentOf(context), client, timeoutMs, accepts: flags.accept, whileOperating };
   return { deployed, session };
 }
 

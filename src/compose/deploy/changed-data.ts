@@ -6,7 +6,7 @@
 import type { Stored } from '../../api/object.js';
 import { errorText } from '../../base/log.js';
 import { claimsOf } from './changes.js';
-import type { DeploymentProgress } from './deployment-record.js';
+import type { Progress } from './session.js';
 import type { Deployment } from './deployment.js';
 import { isSuspended, resumption, suspension } from './lifecycle-plan.js';
 import { dataOf, hasData, newCodeIn } from './new-code.js';
@@ -17,7 +17,7 @@ import { Rollout } from './rollout.js';
 import type { Session } from './session.js';
 
 /** What has happened to the data that the earlier version writes to, unless that is as it was. */
-async function changeText({ client }: Session, { point }: DeploymentProgress, before: readonly Stored[]) {
+async function changeText({ client }: Session, { point }: Progress, before: readonly Stored[]) {
   const claims = new Set(before.filter(isWorkload).flatMap(claimsOf));
   const stores = dataOf(before);
   const unknown = stores.filter((one) => !point || !claims.has(one));
@@ -34,7 +34,7 @@ async function changeText({ client }: Session, { point }: DeploymentProgress, be
 /** If there is no reason, the new code that writes to a volume has been stopped. */
 export async function reasonToStay(
   session: Session,
-  { deployment, baseline, progress }: { deployment: Deployment; baseline: Observed; progress: DeploymentProgress },
+  { deployment, baseline, progress }: { deployment: Deployment; baseline: Observed; progress: Progress },
   now: readonly Stored[],
 ): Promise<string | undefined> {
   const started = newCodeIn(deployment.rollouts, baseline.existing, now, await session.client.pods());

@@ -38,7 +38,7 @@ export class ClaimWatch {
   }
 
   /** The scheduler and the provisioners keep writing to a claim that they cannot serve, so this tries until it wins. */
-  async renew(wanted: PersistentVolumeClaim): Promise<void> {
+  async renew(wanted: PersistentVolumeClaim, mayBeDone = false): Promise<void> {
     const deadlineMs = this.clock.monotonicMs() + this.timeoutMs;
     for (;;) {
       const live = (await this.client.find(wanted)) as Stored<PersistentVolumeClaim> | undefined;
@@ -46,7 +46,7 @@ export class ClaimWatch {
         await this.client.apply(wanted);
         return;
       }
-      if (await this.replace(live, wanted)) return;
+      if ((mayBeDone && !isBlank(live)) || (await this.replace(live, wanted))) return;
       if (!isBlank(live) || this.clock.monotonicMs() > deadlineMs)
         throw new DeployError(`the claim ${wanted.metadata.name} changed meanwhile; try again`);
     }

@@ -11,15 +11,7 @@ export interface Report {
   failure(error: unknown): void;
 }
 
-/** The process that runs a command. */
-export interface Owner {
-  readonly id: string;
-  /** True only if the process with this id is known to have ended. */
-  hasEnded(id: string): boolean;
-}
-
 export interface Environment {
-  readonly owner: Owner;
   readonly clock: Clock;
   readonly random: Random;
   readonly report: Report;

@@ -1,4 +1,4 @@
-/** The last two steps of every command: its plan is checked against the rules, and carried out. */
+/** A command checks its plan against the rules, and the controller carries it out. */
 import { announce } from './acceptance.js';
 import { copyWarnings, lossesOf } from './container-data.js';
 import { refuse, ReportedError } from './environment.js';
@@ -8,6 +8,7 @@ import type { ProjectClient } from './project-client.js';
 import { Rollout } from './rollout.js';
 import { endedBy, refusalsOf, type Intent } from './rules.js';
 import type { Session } from './session.js';
+import { errorText } from '../../base/log.js';
 
 /**
  * Throws the refusals, prints the warnings, and rejects unless their risks are accepted. A dry run reads no image, so
@@ -26,14 +27,19 @@ export const leftText = ({ namespace }: ProjectClient): string =>
   `The project is left as it is; see skein get pods -n ${namespace}.\n`;
 
 /** A failure is not taken back. `update.ts` carries out the plans for which it is. */
-export async function execute(session: Session, plan: Plan, observed: Observed): Promise<void> {
+export async function execute(
+  session: Session,
+  plan: Plan,
+  observed: Observed,
+  onFailure?: (text: string) => Promise<void>,
+): Promise<void> {
   const rollout = new Rollout(session, plan, observed);
   try {
     await rollout.run();
   } catch (error) {
-    if (plan.steps.length === 0) throw error;
     session.report.failure(error);
     session.report.warning(leftText(session.client));
+    await onFailure?.(errorText(error));
     throw new ReportedError();
   }
   await rollout.perform(plan.after);

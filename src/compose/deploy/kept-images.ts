@@ -89,7 +89,7 @@ export function rememberRemoved(client: ProjectClient, observed: Observed, remov
   ]);
   return remember(
     client,
-    carriersIn(observed).filter((one) => !removed.includes(one)),
+    carriersIn(observed).filter((one) => !removed.some(({ metadata }) => metadata.uid === one.metadata.uid)),
     new Map(images),
   );
 }

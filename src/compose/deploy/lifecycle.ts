@@ -10,10 +10,9 @@ import { serviceOf } from './changes.js';
 import { planDown } from './down-plan.js';
 import { editsOf } from './edits.js';
 import type { Session } from './session.js';
-import { check, execute } from './execute.js';
+import { check } from './execute.js';
 import { isInspection } from './inspection.js';
 import { planRestart, planStart, planStop, withDependencies } from './lifecycle-plan.js';
-import { withLock } from './lock.js';
 import { observe, workloadsNamed, type Observed } from './observe.js';
 import { originOf, withOrigins } from './origins.js';
 import { foreignWorkloads } from './orphans.js';
@@ -21,8 +20,10 @@ import { removedBy } from './plan.js';
 import { isWorkload } from './project-client.js';
 import { forgetRecords } from './record-secrets.js';
 import { deployedImages, type Source } from './resolve.js';
-import { refuseDuringRewind } from './rewind-record.js';
-import { deploy } from './up.js';
+import { planDeployment } from './up.js';
+import type { OperationName } from '../../api/skein/projects.js';
+import type { Work } from './operation/order.js';
+import { operate } from './operation/submit.js';
 
 export interface LifecycleRequest {
   /** None means all. */
@@ -38,36 +39,39 @@ export interface LifecycleRequest {
 /** A dry run prints the plan's warnings or throws its refusals, and writes nothing. */
 type Checkable = LifecycleRequest & { readonly dryRun?: true };
 
-const lockedFor = (session: Session, command: string, { dryRun }: Checkable, work: (held: Session) => Promise<void>) =>
-  dryRun ? work(session) : withLock(session, command, work);
+function operated(
+  session: Session,
+  command: OperationName,
+  { dryRun }: Checkable,
+  plan: () => Promise<Work | undefined>,
+) {
+  return dryRun ? plan().then(() => undefined) : operate(session, command, plan);
+}
 
 const sourceOf = ({ source, isByName }: LifecycleRequest, { existing }: Observed) =>
   !isByName || existing.some((one) => originOf(one)?.directory === source?.project.directory) ? source : undefined;
 
-export const down = (unlocked: Session, request: LifecycleRequest): Promise<void> =>
-  withLock(unlocked, 'down', async (session) => {
+export const down = (session: Session, request: LifecycleRequest): Promise<void> =>
+  operate(session, 'down', async () => {
     const { client, report } = session;
     const observed = await observe(client);
     const { existing, machines } = observed;
     for (const pod of machines.pods.filter(isInspection)) await client.discard(pod);
     if (existing.length === 0 && !machines.pods.some(({ metadata }) => metadata.labels?.[ONE_OFF_LABEL])) {
       report.warning(`The namespace ${client.namespace} has nothing of the project ${printable(client.project)}.\n`);
-      return forgetRecords(client);
+      return forgetRecords(client).then(() => undefined);
     }
     const named = request.services.length > 0 ? workloadsNamed(client, existing, request.services) : [];
     const intent = { ...request, command: 'down', project: sourceOf(request, observed)?.project };
     const plan = planDown(observed, { ...intent, named });
     await check(session, plan, observed, intent);
-    // To take back an interrupted deployment would bring back what is removed here.
-    await forgetRecords(client, 'deployment');
-    await execute(session, plan, observed);
     const removed = removedBy(plan);
-    if (existing.filter(isWorkload).every((one) => removed.includes(one))) await forgetRecords(client);
+    const removes = existing.filter(isWorkload).every((one) => removed.includes(one));
+    return { type: 'plans', plans: [plan], observed, removes };
   });
 
 async function select({ client }: Session, request: LifecycleRequest, command: string) {
   const observed = await observe(client);
-  if (command !== 'stop') await refuseDuringRewind(client);
   const source = sourceOf(request, observed);
   const project = source?.project;
   const created = ({ metadata }: KubeObject) => metadata.creationTimestamp ?? '';
@@ -83,21 +87,21 @@ async function select({ client }: Session, request: LifecycleRequest, command: s
   return { observed, source, selection, intent: { ...request, command, rerun: named.map(serviceOf) } };
 }
 
-export const stop = (unlocked: Session, request: Checkable): Promise<void> =>
-  lockedFor(unlocked, 'stop', request, async (session) => {
+export const stop = (session: Session, request: Checkable): Promise<void> =>
+  operated(session, 'stop', request, async () => {
     const { observed, selection, intent } = await select(session, request, 'stop');
     const plan = planStop(selection);
     await check(session, plan, observed, intent, request.dryRun);
-    if (!request.dryRun) await execute(session, plan, observed);
+    return { type: 'plans', plans: [plan], observed };
   });
 
-export const start = (unlocked: Session, request: Checkable): Promise<void> =>
-  lockedFor(unlocked, 'start', request, async (session) => {
+export const start = (session: Session, request: Checkable): Promise<void> =>
+  operated(session, 'start', request, async () => {
     const { observed, selection, intent } = await select(session, request, 'start');
     const workloads = withDependencies(selection.workloads, observed.existing.filter(isWorkload), selection.project);
     const plan = planStart({ ...selection, workloads }, observed.machines.pods);
     await check(session, plan, observed, intent, request.dryRun);
-    if (!request.dryRun) await execute(session, plan, observed);
+    return { type: 'plans', plans: [plan], observed };
   });
 
 /**
@@ -129,34 +133,32 @@ function withNewFiles({ report }: Session, source: Source, observed: Observed, w
   }
 }
 
-export const restart = (unlocked: Session, request: Checkable): Promise<void> =>
-  lockedFor(unlocked, 'restart', request, async (session) => {
-    const { observed, source, selection, intent } = await select(session, request, 'restart');
+export async function restart(session: Session, request: Checkable): Promise<void> {
+  const { source } = request;
+  let edited: ReturnType<typeof withNewFiles>;
+  await operated(session, 'restart', request, async () => {
+    const { observed, source: own, selection, intent } = await select(session, request, 'restart');
     const time = rfc3339Micro(session.clock.nowMs());
     const plan = planRestart(selection, time);
     await check(session, plan, observed, intent, request.dryRun);
-    if (request.dryRun) return;
-    const edited =
-      source &&
-      withNewFiles(
-        session,
-        source,
-        observed,
-        plan.steps.map(({ workload }) => workload),
-      );
-    if (!source || !edited?.services.length) return execute(session, plan, observed);
-    const updated = edited.services.map(({ workload }) => serviceOf(workload));
+    const restarted = plan.steps.map(({ workload }) => workload);
+    edited = own && !request.dryRun ? withNewFiles(session, own, observed, restarted) : undefined;
+    const updated = edited?.services.map(({ workload }) => serviceOf(workload)) ?? [];
     const workloads = selection.workloads.filter((one) => !updated.includes(serviceOf(one)));
-    await execute(session, planRestart({ ...selection, workloads }, time), observed);
-    const services = edited.services.map(({ name }) => name);
-    const update = {
-      ...request,
-      services,
-      deps: false,
-      recreate: 'changed',
-      undo: 'if-safe',
-      warnings: new Warnings(),
-      keepsOthers: true,
-    } as const;
-    await deploy(session, source, update, await observe(session.client), edited.images);
+    return { type: 'plans', plans: [planRestart({ ...selection, workloads }, time)], observed };
   });
+  if (!source || !edited?.services.length) return;
+  const [services, { images }] = [edited.services.map(({ name }) => name), edited];
+  const update = {
+    ...request,
+    services,
+    deps: false,
+    recreate: 'changed',
+    undo: 'if-safe',
+    keepsOthers: true,
+  } as const;
+  await operate(session, 'restart', async () => {
+    const observed = await observe(session.client);
+    return (await planDeployment(session, source, { ...update, warnings: new Warnings() }, observed, images)).work;
+  });
+}

@@ -13,12 +13,11 @@ import { announce } from './acceptance.js';
 import { admissions } from './admission.js';
 import { changesText, planChanges, serviceOf } from './changes.js';
 import { DeployError, refuse } from './environment.js';
-import { check, execute } from './execute.js';
+import { check } from './execute.js';
 import { joining } from './exposure.js';
 import { refuseUnfinished } from './import-marks.js';
 import { awaitsUp } from './kept-images.js';
 import { isSuspended, planStart } from './lifecycle-plan.js';
-import { withLock } from './lock.js';
 import { observe, type Observed } from './observe.js';
 import { dependenciesOf, oneOffVolumes } from './one-off.js';
 import { withOrigins } from './origins.js';
@@ -27,6 +26,7 @@ import { isAbout, partOf, resolveImages, type Images, type Source } from './reso
 import { isLeftOut, sharingTexts } from './restored-copy.js';
 import { planUpdate } from './update-plan.js';
 import type { Session } from './session.js';
+import { operate } from './operation/submit.js';
 
 export interface SetupRequest {
   readonly key: string;
@@ -90,22 +90,23 @@ function lackOf({ random }: Session, source: Source, request: SetupRequest, obse
 }
 
 /** Takes the lock only if something is missing, so that a command can be run while `up` waits for a service. */
-export async function setUp(unlocked: Session, source: Source, request: SetupRequest): Promise<Setup> {
-  const first = await observe(unlocked.client);
+export async function setUp(session: Session, source: Source, request: SetupRequest): Promise<Setup> {
+  const first = await observe(session.client);
   refuseUnfinished(first.claims);
   const choose = (translation: Translation) => neededIn(translation, request, first).all;
   choose(source.translate(first));
-  if (!(await unlocked.client.hasNamespace())) await unlocked.client.createNamespace();
+  if (!(await session.client.hasNamespace())) await session.client.createNamespace();
   const build = request.build ? 'always' : 'missing';
   // A migration that is run between `pull` and `up` is meant for the new image.
   const pulls = ({ images }: ServicePlan) => images.some(({ reference }) => awaitsUp(reference, first.existing));
-  const images = await resolveImages(unlocked, source, first, { choose, build, pulls });
-  const lack = lackOf(unlocked, source, request, first, images);
+  const images = await resolveImages(session, source, first, { choose, build, pulls });
+  const lack = lackOf(session, source, request, first, images);
   if (lack.isComplete) {
-    await announce(unlocked, lack.warnings.all().filter(isRisk));
+    await announce(session, lack.warnings.all().filter(isRisk));
     return lack.setup;
   }
-  return withLock(unlocked, 'run', async (session) => {
+  let result = lack.setup;
+  await operate(session, 'run', async () => {
     const { client, report } = session;
     const observed = await observe(client);
     const { setup, part, stopped, warnings } = lackOf(session, source, request, observed, images);
@@ -119,8 +120,8 @@ export async function setUp(unlocked: Session, source: Source, request: SetupReq
     const plan = { ...planUpdate({ translation, changes }, observed), warnings: warnings.all() };
     await check(session, plan, observed, { command: 'run', project: source.project, whole: setup.translation });
     if (changes.changed.size > 0) report.progress(changesText(changes, observed.existing));
-    await execute(session, planStart({ workloads: stopped, named: [] }, []), observed);
-    await execute(session, plan, observed);
-    return setup;
+    result = setup;
+    return { type: 'plans', plans: [planStart({ workloads: stopped, named: [] }, []), plan], observed };
   });
+  return result;
 }

@@ -1,7 +1,7 @@
 /**
  * What a command will do to a project. Plans are made by pure functions from what was observed, checked by `rules.ts`,
- * and carried out by `execute.ts` or `update.ts`. A command may be interrupted after any operation: its next plan does
- * the rest.
+ * and submitted as JSON to the controller. A plan that was interrupted after any operation can be carried out again
+ * from its start.
  */
 import type { KubeObject, Stored } from '../../api/object.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';

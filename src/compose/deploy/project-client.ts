@@ -17,6 +17,7 @@ import { poll } from '../../base/poll.js';
 import { printable } from '../../base/printable.js';
 import { DeployError } from './environment.js';
 import { copyImages } from './image-copies.js';
+import { MAX_OPERATION_BYTES, PROJECTS_PATH, type OperationCall } from '../../api/skein/projects.js';
 
 const FIELD_MANAGER = 'skein-up';
 /** Long enough for the cluster to elect a new sequencer. */
@@ -52,14 +53,6 @@ export class ProjectClient {
     this.labelSelector = `${PROJECT_LABEL}=${objectName(project)}`;
   }
 
-  /** The same client, except that every write also waits for `beforeWrite`, and fails with it. */
-  guardedBy(beforeWrite: () => Promise<void>): ProjectClient {
-    return new ProjectClient(this.client, this.clock, this.project, this.namespace, async () => {
-      await this.beforeWrite?.();
-      await beforeWrite();
-    });
-  }
-
   /** The same project in another namespace. */
   inNamespace(namespace: string): ProjectClient {
     return new ProjectClient(this.client, this.clock, this.project, namespace, this.beforeWrite);
@@ -79,6 +72,18 @@ export class ProjectClient {
     const list = () =>
       this.client.connection.json<NamespacePoints>(dataRequest(this.namespace, 'points', { withSizes }));
     return this.retried(list).catch(unless(isUnknownPath));
+  }
+
+  /** Every call can be repeated. */
+  operation<T>(call: OperationCall, body: object = {}): Promise<T> {
+    const path = [PROJECTS_PATH, ...[this.namespace, this.project].map(encodeURIComponent), call].join('/');
+    const request = { method: 'POST', path, body: JSON.stringify(body) };
+    if (Buffer.byteLength(request.body) > MAX_OPERATION_BYTES) throw new DeployError('the project is too large');
+    const send = () => this.client.connection.json<T>(request);
+    return (call === 'submit' ? this.written(send) : this.retried(send)).catch((cause: unknown) => {
+      if (!(cause instanceof ApiError) || cause.code !== 404 || cause.details?.kind) throw cause;
+      throw new DeployError('the cluster is not upgraded to the release of this command yet', { cause });
+    });
   }
 
   /** Every action can be repeated. */

@@ -2,10 +2,10 @@
  * How a project's records are kept. They hold workloads, and some hold variables and files, so each is a group of
  * Secrets: compressed, and in as many parts as it needs. A record counts only when all of its parts exist.
  */
+import { createHash } from 'node:crypto';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import * as z from 'zod';
 import type { KubeObject, Stored } from '../../api/object.js';
-import { DEPLOYMENT_RECORD_SEPARATOR } from '../../api/previous-release.js';
 import { RECORD_LABEL } from '../../api/skein/compose-labels.js';
 import type { Secret } from '../../api/types/core-v1.js';
 import { safeSuffix, type Random } from '../../base/random.js';
@@ -13,15 +13,14 @@ import { compareText } from '../../base/text-order.js';
 import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL } from '../translate/names.js';
 import { DeployError } from './environment.js';
 import type { ProjectClient } from './project-client.js';
+import { MAX_OPERATION_BYTES } from '../../api/skein/projects.js';
 
 const PART_BYTES = 750_000;
 const MAX_PARTS = 32;
-const MAX_BYTES = 128 * 2 ** 20;
+const MAX_BYTES = MAX_OPERATION_BYTES;
 
-/** The name of a part is `PROJECT.KIND.` and then its record's number, a random id, its index and the parts' count. */
-const SEPARATORS = { version: '.', deployment: DEPLOYMENT_RECORD_SEPARATOR } as const;
-
-export type RecordKind = keyof typeof SEPARATORS;
+/** Versions that worked, and those that failed. The name of a part is `PROJECT.KIND.NUMBER.ID.INDEX.COUNT`. */
+export type RecordKind = 'version' | 'failure';
 
 export interface StoredRecord {
   /** No other record of the project has this, not even one from across a network partition. */
@@ -51,7 +50,7 @@ export const partsOf = (kind: RecordKind, secrets: readonly Stored<Secret>[]): S
 /** The complete records, newest first. */
 export function recordsOf(kind: RecordKind, secrets: readonly Stored<Secret>[]): StoredRecord[] {
   function placeOf({ metadata }: Stored<Secret>) {
-    const [number, random, index, count] = metadata.name.split('.').slice(2).join('.').split(/[.-]/);
+    const [number, random, index, count] = metadata.name.split('.').slice(2);
     return { id: `${number}.${random}`, number: Number(number), index: Number(index), count: Number(count) };
   }
   const created = ({ parts }: StoredRecord) => parts[0]?.metadata.creationTimestamp;
@@ -65,11 +64,17 @@ export function recordsOf(kind: RecordKind, secrets: readonly Stored<Secret>[]):
     .toSorted((a, b) => b.number - a.number || compareText(created(b), created(a)));
 }
 
+const bytesOf = ({ parts }: StoredRecord) =>
+  Buffer.concat(parts.map(({ data }) => Buffer.from(data?.['part'] ?? '', 'base64')));
+
+/** Any user of the project can replace a record, so a plan names one by this. */
+export const digestOfRecord = (record: StoredRecord): string =>
+  createHash('sha256').update(bytesOf(record)).digest('hex');
+
 /** Undefined if the record is damaged. */
-export function contentOf({ parts }: StoredRecord): unknown {
-  const bytes = Buffer.concat(parts.map(({ data }) => Buffer.from(data?.['part'] ?? '', 'base64')));
+export function contentOf(record: StoredRecord): unknown {
   try {
-    return JSON.parse(gunzipSync(bytes, { maxOutputLength: MAX_BYTES }).toString());
+    return JSON.parse(gunzipSync(bytesOf(record), { maxOutputLength: MAX_BYTES }).toString());
   } catch {
     return undefined;
   }
@@ -78,7 +83,7 @@ export function contentOf({ parts }: StoredRecord): unknown {
 /** The Secrets of a new record, in the order in which they are to be written. */
 export function secretsFor(
   project: string,
-  { kind, number, content }: { readonly kind: RecordKind; readonly number: number; readonly content: object },
+  { kind, number, content, summary }: { kind: RecordKind; number: number; content: object; summary: object },
   random: Random,
 ): Secret[] {
   const text = JSON.stringify(content);
@@ -90,17 +95,18 @@ export function secretsFor(
     apiVersion: 'v1',
     kind: 'Secret',
     metadata: {
-      name: `${objectName(project)}.${kind}.${[number, id, index, count].join(SEPARATORS[kind])}`,
+      name: `${objectName(project)}.${kind}.${[number, id, index, count].join('.')}`,
       labels: { [RECORD_LABEL]: objectName(project) },
       annotations: { [PROJECT_ANNOTATION]: project },
     },
     immutable: true,
-    data: { part: bytes.subarray(index * PART_BYTES, (index + 1) * PART_BYTES).toString('base64') },
+    data: {
+      part: bytes.subarray(index * PART_BYTES, (index + 1) * PART_BYTES).toString('base64'),
+      ...(index === 0 && { summary: Buffer.from(JSON.stringify(summary)).toString('base64') }),
+    },
   }));
 }
 
-/** Without `kind`, those of all kinds. */
-export async function forgetRecords(client: ProjectClient, kind?: RecordKind): Promise<void> {
-  const secrets = await recordSecrets(client);
-  for (const part of kind ? partsOf(kind, secrets) : secrets) await client.discard(part);
+export async function forgetRecords(client: ProjectClient): Promise<void> {
+  for (const part of await recordSecrets(client)) await client.discard(part);
 }

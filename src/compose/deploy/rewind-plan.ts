@@ -7,12 +7,14 @@ import { isWorkload } from './project-client.js';
 import { isSameTemplate, type Version } from './versions.js';
 
 export type Moment =
-  /** For each claim its last point until then. */
+  /** The last instant until then of which every claim has a point. */
   | { readonly type: 'time'; readonly atMs: number }
   /** Just before the last rewind. */
   | { readonly type: 'undo' }
-  /** The last instant at which this version ran. */
-  | { readonly type: 'version'; readonly version: Version };
+  /** Exactly this point. */
+  | { readonly type: 'point'; readonly atMs: number }
+  /** The last instant at which the version with this mark ran. */
+  | { readonly type: 'version'; readonly mark: string };
 
 export interface Choice {
   readonly targets: readonly RewindTarget[];
@@ -30,21 +32,45 @@ export function deployedMark(last: Version | undefined, existing: readonly KubeO
   return last && isDeployed ? versionMark(last.time) : '';
 }
 
-function instantOf(claims: readonly ClaimPoints[], moment: Moment): number | undefined {
-  const fits = ({ atMs, cause, version }: ListedPoint) =>
-    moment.type === 'time'
-      ? atMs <= moment.atMs
-      : moment.type === 'undo'
-        ? cause === 'rewind'
-        : version === versionMark(moment.version.time);
-  const times = claims.flatMap(({ points }) => points.filter(fits).map(({ atMs }) => atMs));
-  return times.length > 0 ? Math.max(...times) : undefined;
+/** The points of one place are taken together. */
+const placeOf = ({ claim, node, isShared }: ClaimPoints) => (isShared ? `/${claim}` : node);
+const has = ({ points }: ClaimPoints, instant: number) => points.some(({ atMs }) => atMs === instant);
+const isExpected = ({ createdMs, points, refusal, isCopy }: ClaimPoints, instant: number) =>
+  createdMs <= instant && (points.length > 0 || isCopy === true || refusal === undefined);
+const isWhole = (claims: readonly ClaimPoints[], instant: number) =>
+  claims.every((one) => has(one, instant) || !isExpected(one, instant));
+const newestFirst = (points: readonly ListedPoint[]) =>
+  [...new Set(points.map(({ atMs }) => atMs))].sort((a, b) => b - a);
+
+/**
+ * The time of the point that the claim gets for an instant. Each machine takes its scheduled points by itself, and none
+ * while its volumes are idle, so its last ones until then count.
+ */
+function timeFor(claim: ClaimPoints, claims: readonly ClaimPoints[], instant: number): number | undefined {
+  if (has(claim, instant)) return instant;
+  const own = claims.filter((one) => placeOf(one) === placeOf(claim));
+  const isScheduled = claims.some(({ points }) =>
+    points.some(({ atMs, cause }) => atMs === instant && cause === 'scheduled'),
+  );
+  if (!isScheduled || own.some((one) => has(one, instant))) return undefined;
+  return newestFirst(claim.points).find((atMs) => atMs < instant && isWhole(own, atMs));
+}
+
+/** The instants that the moment may mean, the best first. */
+function instantsOf(claims: readonly ClaimPoints[], moment: Moment): number[] {
+  function fits({ atMs, cause, version }: ListedPoint): boolean {
+    if (moment.type === 'undo') return cause === 'rewind';
+    if (moment.type === 'version') return version === moment.mark;
+    return moment.type === 'time' ? atMs <= moment.atMs : atMs === moment.atMs;
+  }
+  return newestFirst(claims.flatMap(({ points }) => points.filter(fits)));
 }
 
 function absenceText(claims: readonly ClaimPoints[], moment: Moment): string {
   if (moment.type === 'undo') return 'there is no rewind to undo';
   if (moment.type === 'version')
     return 'no point is from the end of that version; see skein volume points, and run skein rollback and skein rewind';
+  if (moment.type === 'point') return `the point ${pointText(moment.atMs)} is gone; see skein volume points`;
   const times = claims.flatMap(({ points }) => points.map(({ atMs }) => atMs));
   if (times.length === 0) return 'there are no points yet; see skein volume points';
   return `no point is that old: the oldest is ${pointText(Math.min(...times))}`;
@@ -57,18 +83,23 @@ function absenceText(claims: readonly ClaimPoints[], moment: Moment): string {
 export function choosePoints(claims: readonly ClaimPoints[], moment: Moment, isNamed: boolean): Choice {
   const unknown = claims.filter(({ isUnknown }) => isUnknown);
   const refusals = unknown.map(({ claim, refusal }) => `the points of the volume ${claim} are not known: ${refusal}`);
-  const instant = instantOf(claims, moment);
+  const [newest, ...older] = instantsOf(claims, moment);
+  const isShared = (atMs: number) => claims.every((one) => !isExpected(one, atMs) || timeFor(one, claims, atMs));
+  const instant =
+    newest === undefined || moment.type !== 'time' ? newest : ([newest, ...older].find(isShared) ?? newest);
   if (refusals.length > 0) return { targets: [], refusals, warnings: [] };
   const lacks = claims.flatMap(({ claim, refusal }) =>
     refusal ? `the volume ${claim} gets no points: ${refusal}` : [],
   );
   if (instant === undefined) return { targets: [], refusals: [absenceText(claims, moment), ...lacks], warnings: [] };
   const targets: RewindTarget[] = [];
-  const warnings: string[] = [];
-  for (const { claim, uid, createdMs, points, refusal, isCopy } of claims) {
-    const point = points.findLast(({ atMs }) => (moment.type === 'time' ? atMs <= instant : atMs === instant));
-    const why = createdMs > instant ? 'it did not exist then' : points.length === 0 && !isCopy ? refusal : undefined;
-    if (point) targets.push({ claim, uid, toMs: point.atMs });
+  const skipped = `the point ${pointText(newest ?? 0)} is not of all volumes, so an earlier one is used`;
+  const warnings = instant === newest ? [] : [`${skipped}; to rewind only some volumes, name them`];
+  for (const one of claims) {
+    const { claim, uid, createdMs, refusal } = one;
+    const toMs = timeFor(one, claims, instant);
+    const why = createdMs > instant ? 'it did not exist then' : isExpected(one, instant) ? undefined : refusal;
+    if (toMs !== undefined) targets.push({ claim, uid, toMs, ...(one.isCopy && { isCopy: true }) });
     else if (moment.type === 'undo') continue;
     else if (why !== undefined && !isNamed) warnings.push(`the volume ${claim} stays as it is: ${why}`);
     else {
@@ -82,7 +113,7 @@ export function choosePoints(claims: readonly ClaimPoints[], moment: Moment, isN
 const isAmong = (targets: readonly RewindTarget[]) => (one: ClaimPoints) => targets.some(({ uid }) => uid === one.uid);
 
 export function instantWarnings(claims: readonly ClaimPoints[]): string[] {
-  const places = new Set(claims.map(({ claim, node, isShared }) => (isShared ? `/${claim}` : node)));
+  const places = new Set(claims.map(placeOf));
   if (places.size < 2) return [];
   const names = claims.map(({ claim }) => claim).join(', ');
   return [`the points of ${names} are not of one instant, because they are on several machines or shared over NFS`];

@@ -12,7 +12,7 @@ import { execute } from './execute.js';
 import { isSuspended, planStart, planStop, suspension } from './lifecycle-plan.js';
 import { observe, type Observed } from './observe.js';
 import { isWorkload, POLL_MS, type ProjectClient } from './project-client.js';
-import type { RewindRecord } from './rewind-record.js';
+import type { RewindWork } from './operation/order.js';
 import type { Session } from './session.js';
 
 const KINDS: readonly resources.ResourceRef[] = [
@@ -57,7 +57,7 @@ export async function findUsers(
       !isSuspended(one) &&
       (isWhole || claimsOf(one).some((name) => claims.includes(name))),
   );
-  const others: RewindRecord['others'] = [];
+  const others: RewindWork['others'][number][] = [];
   for (const kind of KINDS) {
     for (const object of await client.everyOf(kind)) {
       const { name, uid } = object.metadata;
@@ -78,7 +78,7 @@ export async function findUsers(
   return { services, others, refusals };
 }
 
-async function eachOther(client: ProjectClient, { others }: RewindRecord, isStart: boolean): Promise<void> {
+async function eachOther(client: ProjectClient, { others }: RewindWork, isStart: boolean): Promise<void> {
   for (const kind of KINDS.filter((one) => others.some(({ resource }) => resource === one.resource))) {
     for (const object of await client.everyOf(kind)) {
       const noted = others.find(({ uid }) => uid === object.metadata.uid);
@@ -88,11 +88,11 @@ async function eachOther(client: ProjectClient, { others }: RewindRecord, isStar
   }
 }
 
-const servicesIn = ({ existing }: Observed, { services }: RewindRecord) =>
+const servicesIn = ({ existing }: Observed, { services }: RewindWork) =>
   existing.filter(({ metadata }) => services.includes(metadata.uid));
 
 /** Resolves when no pod has the volumes. */
-export async function stopUsers(session: Session, record: RewindRecord): Promise<void> {
+export async function stopUsers(session: Session, record: RewindWork): Promise<void> {
   const { client, clock, timeoutMs } = session;
   const observed = await observe(client);
   await eachOther(client, record, false);
@@ -106,7 +106,7 @@ export async function stopUsers(session: Session, record: RewindRecord): Promise
 }
 
 /** Starts what is still stopped, and waits for the project's services. */
-export async function startUsers(session: Session, record: RewindRecord): Promise<void> {
+export async function startUsers(session: Session, record: RewindWork): Promise<void> {
   await eachOther(session.client, record, true);
   const observed = await observe(session.client);
   const workloads = servicesIn(observed, record).filter(isSuspended);

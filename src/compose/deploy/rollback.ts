@@ -5,27 +5,29 @@ import { printable } from '../../base/printable.js';
 import { objectsOf, type Translation } from '../translate/translate.js';
 import { aboutExposure, difference } from '../warnings.js';
 import { changesText, claimsOf, planChanges } from './changes.js';
-import { readInterrupted, type Interrupted } from './deployment-record.js';
 import { DeployError, refuse } from './environment.js';
-import { check, execute } from './execute.js';
+import { check } from './execute.js';
 import { republishedHosts } from './exposure.js';
 import { refuseUnfinished } from './import-marks.js';
 import { inspectImages, planInspections } from './inspection.js';
-import { withLock } from './lock.js';
 import { missingClaims, observe, type Observed } from './observe.js';
 import type { ProjectClient } from './project-client.js';
-import { forgetRecords } from './record-secrets.js';
-import { readRewind, unfinishedText, type RewindRecord } from './rewind-record.js';
-import { startUsers } from './rewind-users.js';
-import { finishRewind, planRewind, QUESTION, resumed, rewindVolumes, type Consent } from './rewind.js';
+import { digestOfRecord } from './record-secrets.js';
+import { planRewind, QUESTION, type Consent } from './rewind.js';
 import { differs, staleHomes, translationOf, withoutRiskyJobs } from './rollback-plan.js';
 import { endedBy } from './rules.js';
 import { planUpdate } from './update-plan.js';
-import { update } from './update.js';
-import { readVersions, recordVersion, type Version } from './versions.js';
+import { readHistory, versionIn, type Version } from './versions.js';
 import type { Session } from './session.js';
+import { versionMark } from '../../api/storage/points.js';
+import type { Work } from './operation/order.js';
+import { operate } from './operation/submit.js';
+import { chooseVersion, endOf } from './version-choice.js';
+import { hasWorked, originOfEntry } from './version-entry.js';
 
 export interface RollbackRequest {
+  /** The number of a version. */
+  readonly to?: number | undefined;
   readonly dryRun?: true;
   readonly rerun?: readonly string[];
   readonly discardContainerData?: true;
@@ -36,21 +38,19 @@ export interface RollbackRequest {
 const changesFor = (client: ProjectClient, { others }: Version, to: Translation, existing: readonly Stored[]) =>
   planChanges(client, to, existing, { disabled: new Set(others), scratch: client.namespace });
 
-/**
- * An interrupted `rollback` keeps its version. After an `up` that did not finish, or a change by other means, the
- * previous successful one is the last that was recorded.
- */
-async function chooseVersion(client: ProjectClient, existing: readonly Stored[], interrupted: Interrupted | undefined) {
-  const [last, previous] = await readVersions(client);
-  const target = interrupted?.target;
-  const isLast =
-    target?.isLast ??
-    (last !== undefined &&
-      (interrupted !== undefined || differs(await changesFor(client, last, translationOf(last), existing))));
-  const version = isLast ? last : previous;
-  if (version) return { version, isLast };
+async function choose(client: ProjectClient, { existing }: Observed, { to, approveData }: RollbackRequest) {
+  const history = await readHistory(client);
+  const good = history.find(hasWorked);
+  const last = good && to === undefined ? versionIn(good, client.project) : undefined;
+  const isEdited = last !== undefined && differs(await changesFor(client, last, translationOf(last), existing));
+  const entry = chooseVersion(history, { to, withData: approveData !== undefined, isEdited });
   const where = `the project ${printable(client.project)} in the namespace ${client.namespace}`;
-  throw new DeployError(`no earlier version of ${where} is recorded; run skein up with the earlier files`);
+  if (!entry) throw new DeployError(`no earlier version of ${where} is recorded; run skein up with the earlier files`);
+  const end = endOf(history, entry, versionMark(entry.time));
+  if (approveData && !end)
+    refuse([`no point has the data as version ${entry.number} left it; see skein history and skein volume points`]);
+  const isLast = to === undefined && entry === good;
+  return { entry, end, isEdited: isLast && isEdited, isRunning: isLast && !isEdited };
 }
 
 /** Pulls the images before anything stops. One without a digest can only be compared with the one that ran. */
@@ -68,7 +68,7 @@ async function movedImages(
   });
 }
 
-async function planReturn({ client }: Session, whole: Version, observed: Observed, rerun: readonly string[]) {
+export async function planReturn({ client }: Session, whole: Version, observed: Observed, rerun: readonly string[]) {
   const { existing } = observed;
   const jobs = whole.services.filter(({ workload }) => workload.kind === 'Job').map(({ name }) => name);
   refuse(rerun.filter((name) => !jobs.includes(name)).map((name) => `--rerun: that version has no Job ${name}`));
@@ -78,62 +78,27 @@ async function planReturn({ client }: Session, whole: Version, observed: Observe
   return { version, leftOut, translation, changes, plan: planUpdate({ translation, changes }, observed) };
 }
 
-/** An interrupted command may have deployed a part of its version, so the project no longer tells which that is. */
-async function versionOf(client: ProjectClient, { time, isLast }: NonNullable<RewindRecord['version']>) {
-  const version = (await readVersions(client)).find((one) => one.time === time);
-  if (version) return { version, isLast };
-  throw new DeployError('the version of the interrupted rollback is no longer recorded; run skein rewind --undo');
-}
-
-/** The earlier version starts only on its own data, and a failure is not taken back: that would mix them again. */
-async function returnWithData(session: Session, whole: Version, chosen: RewindRecord, rerun: readonly string[]) {
-  const { client } = session;
-  const record = await rewindVolumes(session, chosen);
-  const isLast = record.version?.isLast === true;
-  async function start(): Promise<void> {
-    await forgetRecords(client, 'deployment');
-    const observed = await observe(client);
-    const { plan, translation } = await planReturn(session, whole, observed, rerun);
-    await execute(session, plan, observed);
-    await recordVersion(client, translation.services, session, { replacesLast: isLast });
-    await startUsers(session, record);
-    session.report.progress(doneText(client));
-  }
-  const both = record.mark !== '' && !isLast ? ', or skein rollback --data again for that data and its version' : '';
-  await finishRewind(session, start, `To get back the data that was replaced, run skein rewind --undo${both}.`);
-}
-
-const doneText = ({ project }: ProjectClient) =>
+export const rolledBackText = ({ project }: ProjectClient): string =>
   `Project ${printable(project)} is rolled back. Its files are unchanged, and the next skein up deploys them.\n`;
 
-async function returnToVersion(session: Session, request: RollbackRequest): Promise<void> {
+/** Reports what the rollback would do, or throws its refusals. Undefined if there is nothing to do. */
+async function planRollback(session: Session, request: RollbackRequest): Promise<Work | undefined> {
   const { client, report } = session;
-  const { approveData } = request;
+  const { approveData, rerun = [] } = request;
   const observed = await observe(client);
   const { existing, machines, claims } = observed;
   refuseUnfinished(claims);
-  const begun = await readRewind(client);
-  if (begun && !(approveData && begun.version)) refuse([unfinishedText(begun)]);
-  // Only recording its version again removes the one that an interrupted command was returning to.
-  if (begun?.isRewound && !(await readVersions(client)).some(({ time }) => time === begun.version?.time))
-    return request.dryRun
-      ? undefined
-      : finishRewind(session, () => startUsers(session, begun), doneText(client).trimEnd());
-  const found = begun ? undefined : await readInterrupted(client, observed);
-  if (found?.isRecorded && !approveData) {
-    report.progress('Finishing the rollback that was interrupted.\n');
-    if (request.dryRun) return;
-    await forgetRecords(client, 'deployment');
-    return report.progress(doneText(client));
+  const { entry, end, isEdited, isRunning } = await choose(client, observed, request);
+  if (isRunning && !approveData) {
+    report.progress(
+      `Version ${entry.number}, the last that worked, is deployed already. For an earlier one, give --to.\n`,
+    );
+    return undefined;
   }
-  const interrupted = found?.isRecorded ? undefined : found;
-  const { version: whole, isLast } = await (begun?.version
-    ? versionOf(client, begun.version)
-    : chooseVersion(client, existing, interrupted));
-  const rerun = [...(request.rerun ?? []), ...(interrupted?.target?.jobs ?? [])];
+  const whole = versionIn(entry, client.project);
   const { version, leftOut, translation, changes, plan } = await planReturn(session, whole, observed, rerun);
-  const why = isLast ? 'The project has changed since its last successful up. ' : '';
-  report.progress(`${why}Returning to the version of ${printable(version.time)}.\n`);
+  const why = isEdited ? 'The project has changed since its last successful up. ' : '';
+  report.progress(`${why}Returning to version ${entry.number} of ${printable(version.time)}.\n`);
   const leaving = endedBy(plan);
   const deleted = (await missingClaims(client, translation)).map(
     (name) => `that version needs the volume ${name}, which has been deleted; restore it first`,
@@ -156,29 +121,18 @@ async function returnToVersion(session: Session, request: RollbackRequest): Prom
   ];
   await check(session, { ...plan, warnings }, observed, { ...request, command: 'rollback' }, request.dryRun);
   report.progress(changesText(changes, existing));
-  if (approveData) {
-    const moment = { type: 'version', version: whole } as const;
-    const planned = begun
-      ? resumed(session, begun)
-      : await planRewind(session, observed, { volumes: [] }, () => moment);
-    if (request.dryRun) return;
-    await approveData(QUESTION);
-    return returnWithData(session, whole, { ...planned, version: { time: whole.time, isLast } }, rerun);
+  if (approveData && end) {
+    const planned = await planRewind(session, observed, { volumes: [] }, () => end);
+    if (!request.dryRun) await approveData(QUESTION);
+    return { ...planned, version: { digest: digestOfRecord(entry), rerun } };
   }
   report.progress('Data in volumes is not rolled back.\n');
-  if (request.dryRun) return;
-  const jobs = version.services.filter(({ workload }) => workload.kind === 'Job').map(({ name }) => name);
-  const runs = (name: string) =>
-    plan.steps.some((one) => one.name === name && one.operations.some(({ type }) => type === 'apply'));
-  await update(session, plan, observed, {
-    undo: 'always',
-    target: { isLast, jobs: jobs.filter(runs) },
-    recordVersion: () => recordVersion(client, translation.services, session, { replacesLast: isLast }),
-  });
-  report.progress(doneText(client));
+  const change = { services: translation.services, rewritten: [], commit: entry.commit, of: originOfEntry(entry) };
+  const done = { type: 'say', text: rolledBackText(client).trimEnd() } as const;
+  return { type: 'deploy', plan: { ...plan, after: [...plan.after, done] }, observed, undo: 'always', ...change };
 }
 
-export const rollback = (session: Session, request: RollbackRequest): Promise<void> =>
-  request.dryRun
-    ? returnToVersion(session, request)
-    : withLock(session, 'rollback', (held) => returnToVersion(held, request));
+export async function rollback(session: Session, request: RollbackRequest): Promise<void> {
+  if (request.dryRun) await planRollback(session, request);
+  else await operate(session, 'rollback', () => planRollback(session, request));
+}

@@ -64,9 +64,14 @@ export class Rollout {
     const removed = before.flatMap((one) => (one.type === 'remove' ? one.objects : []));
     // The next `up` after `down` starts the same images on the data that has stayed.
     if (steps.length === 0 && removed.some(isWorkload)) await rememberRemoved(this.client, this.observed, removed);
-    await this.perform(before);
+    // A step is not left half done, so a service that it has stopped is not left so.
+    for (const operation of before) {
+      this.session.cancelled?.throwIfAborted();
+      await this.carryOut(operation);
+    }
     if (steps.length === 0) return;
     await poll(clock, POLL_MS, deadlineMs - clock.monotonicMs(), async (isLate) => {
+      this.session.cancelled?.throwIfAborted();
       for (const step of steps)
         if (!this.judges.has(step.name) && this.awaitedBy(step).length === 0) await this.start(step);
       const [objects, pods] = await Promise.all([this.client.running(), this.client.pods()]);
@@ -111,14 +116,14 @@ export class Rollout {
         return client.remove(operation.objects, timeoutMs);
       case 'reapply': {
         const hasBegun = this.plan.steps.some(
-          ({ name, workload }) => workload === operation.object && this.judges.has(name),
+          ({ name, workload }) => identityOf(workload) === identityOf(operation.object) && this.judges.has(name),
         );
         return hasBegun && client.apply(operation.object);
       }
       case 'await-stop':
         return this.untilStopped(operation.workloads.map(serviceOf));
       case 'renew-claim':
-        return this.claims.renew(operation.object);
+        return this.claims.renew(operation.object, this.session.isResumed);
       case 'record-homes':
         return recordHomes(client, this.observed.machines, operation.homes);
       case 'record-choices':
@@ -145,7 +150,11 @@ export class Rollout {
 
   private async start(step: Step): Promise<void> {
     const maxRestarts = step.start === 'new' ? MAX_RESTARTS.new : MAX_RESTARTS.updated;
-    const pods = await this.client.pods();
+    const known = new Set(this.observed.machines.pods.map(({ metadata }) => metadata.uid));
+    // Others may be from this very step, as another peer has carried it out.
+    const pods = (await this.client.pods()).filter(
+      ({ metadata }) => !this.session.isResumed || known.has(metadata.uid),
+    );
     const earlier = new Map(pods.map((pod) => [pod.metadata.uid, restartsOf(pod)]));
     const shaky = new Set(
       pods.filter((pod) => isShaky(pod, this.session.clock.nowMs())).map((pod) => pod.metadata.uid),
@@ -184,7 +193,7 @@ export class Rollout {
     }
     if (progress.stage === 'finished') this.finished.add(name);
     // `start` and `restart` have the deployed workload, whose settings they keep.
-    if (progress.stage === 'finished' && !this.observed.existing.some((one) => one === workload)) {
+    if (progress.stage === 'finished' && workload.metadata.uid === undefined) {
       this.session.report.warning(
         `Warning: ${name} exited with 0 and is scaled to 0; set restart: "no" to run it exactly once\n`,
       );

@@ -1,4 +1,4 @@
-/** `up`: observe, resolve the images, plan, and execute. A dry run ends after the plan. */
+/** `up`: observe, resolve the images, plan, and submit. A dry run ends after the plan. */
 import type { Stored } from '../../api/object.js';
 import { INGRESSES } from '../../api/resource.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
@@ -16,15 +16,13 @@ import { admissions, isPolicy } from './admission.js';
 import { checkPorts } from './blocked-ports.js';
 import { changesText, containersOf, hasCompleted, planChanges, serviceOf } from './changes.js';
 import { missingClaimText, unmetNeeds } from './checks.js';
-import { readInterrupted } from './deployment-record.js';
 import { editsOf, withDeployedJob } from './edits.js';
-import { refuse } from './environment.js';
+import { refuse, ReportedError } from './environment.js';
 import { check, execute } from './execute.js';
 import { refuseUnfinished } from './import-marks.js';
 import { isReceiver } from './inspection.js';
 import { PULLED } from './kept-images.js';
 import { isHeld, isSuspended, planStart } from './lifecycle-plan.js';
-import { withLock } from './lock.js';
 import { missingClaims, observe, observeSettled, type Observed } from './observe.js';
 import { dependenciesOf } from './one-off.js';
 import { withOrigins, servicesIn, type Origin } from './origins.js';
@@ -33,12 +31,11 @@ import { annotation, EMPTY_PLAN, type Plan } from './plan.js';
 import { isClaim, isWorkload } from './project-client.js';
 import { deployedImages, isAbout, partOf, resolveImages, servicesNamed, type Images, type Source } from './resolve.js';
 import { isLeftOut, leftOutText, sharingTexts } from './restored-copy.js';
-import { refuseDuringRewind } from './rewind-record.js';
 import { summaryOf, urlsOf } from './summary.js';
 import { planUpdate } from './update-plan.js';
-import { finishUndo, update, type Undo } from './update.js';
-import { recordVersion } from './versions.js';
 import type { Session } from './session.js';
+import type { DeployWork, Undo } from './operation/order.js';
+import { follow, operate, untilIdle } from './operation/submit.js';
 
 export interface Importer {
   /** The checks that need not wait for builds and pulls. */
@@ -62,8 +59,8 @@ export interface UpRequest {
   /** The NetworkPolicies of the other services are not taken from the files either. */
   readonly keepsOthers?: boolean;
   readonly isDryRun?: boolean;
-  /** Repeats an interrupted deployment of the same commit. If that has failed already, it is not tried again. */
-  readonly resumes?: boolean;
+  /** When a runner that was interrupted began with this commit. If its deployment has failed, it is not tried again. */
+  readonly resumesMs?: number | undefined;
   readonly importer?: ((session: Session) => Importer) | undefined;
   /** Names what Docker on the user's machine has in place of these new claims. */
   readonly dockerData?: (claims: readonly ClaimPlan[]) => Promise<string[]>;
@@ -195,9 +192,15 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
   return { plan, whole, translation, changes, policies, rerun: recreated };
 }
 
-/** Plans and executes with images that are resolved. The caller has the lock. Resolves with the whole translation. */
-export async function deploy(session: Session, source: Source, request: UpRequest, observed: Observed, images: Images) {
-  const { client, report } = session;
+/** Plans with images that are resolved, and reports the plan. */
+export async function planDeployment(
+  session: Session,
+  source: Source,
+  request: UpRequest,
+  observed: Observed,
+  images: Images,
+) {
+  const { report } = session;
   const { plan, whole, translation, changes, policies, rerun } = await planUp(
     session,
     source,
@@ -215,88 +218,93 @@ export async function deploy(session: Session, source: Source, request: UpReques
   await check(session, plan, observed, intent, request.isDryRun);
   const recreated = plan.steps.flatMap(({ start, workload }) => (start === 'restarted' ? [workload] : []));
   report.progress(changesText(changes, observed.existing, recreated));
-  if (request.isDryRun) return whole;
-  await update(session, plan, observed, {
-    undo: request.undo,
-    inputs: source.project.commit?.inputs,
-    recordVersion: () => recordVersion(client, translation.services, session, { rewritten: policies }),
-  });
-  return whole;
+  const [{ undo }, { services }, commit] = [request, translation, source.project.commit?.id];
+  const work: DeployWork = { type: 'deploy', plan, observed, undo, services, rewritten: policies, commit };
+  return { whole, work };
+}
+
+/** A deployment of the same commit that has failed while its runner was away is not tried again. */
+async function repeatFailure(session: Session, { project }: Source, sinceMs: number): Promise<void> {
+  const last = await untilIdle(session);
+  if (!last || last.outcome === 'Succeeded' || last.inputs !== project.commit?.inputs) return;
+  // Its time is rounded down.
+  if (Date.parse(last.startedAt) + 1_000 < sinceMs) return;
+  await follow(session, last.id);
+  throw new ReportedError();
 }
 
 /** Resolves with the URLs of the services that it has brought up. */
-export async function up(unlocked: Session, source: Source, request: UpRequest): Promise<string[]> {
+export async function up(session: Session, source: Source, request: UpRequest): Promise<string[]> {
   // Nothing is created for files that cannot be deployed, not even the namespace.
-  const first = await observe(unlocked.client);
+  const first = await observe(session.client);
   if (!request.importer) refuseUnfinished(first.claims);
   const draft = source.translate(first);
   if (request.isDryRun) {
-    await deploy(unlocked, source, request, first, { ...deployedImages(draft, first.existing), isDryRun: true });
+    await planDeployment(session, source, request, first, { ...deployedImages(draft, first.existing), isDryRun: true });
     return [];
   }
   const chosen = partOf(draft, chosenIn(draft, request, first));
-  const missing = await missingClaims(unlocked.client, chosen);
-  refuse([...unmetNeeds(chosen, first), ...missing.map((name) => missingClaimText(name, unlocked.client.namespace))]);
-  await request.importer?.(unlocked).prepare(draft);
-  if (!(await unlocked.client.hasNamespace())) await unlocked.client.createNamespace();
-  return withLock(unlocked, 'up', async (session) => {
-    const { client, report } = session;
-    const observed = await observeSettled(session);
-    if (!request.importer) refuseUnfinished(observed.claims);
-    await refuseDuringRewind(client);
-    const begun = request.resumes ? await readInterrupted(client, observed) : undefined;
-    if (begun?.progress.failure && begun.inputs === source.project.commit?.inputs)
-      await finishUndo(session, begun, observed);
-    // An interrupted import has left these, and they hold its claims.
-    for (const pod of observed.machines.pods.filter(isReceiver)) await client.discard(pod);
-    const images = await resolveImages(session, source, observed, {
-      choose: (translation) => chosenIn(translation, request, observed),
-      build: request.build === false ? 'never' : 'always',
-      pulls: (one) =>
-        request.pull ?? deployedAs(one, observed.existing).some(({ metadata }) => metadata.annotations?.[PULLED]),
-    });
-    await request
-      .importer?.(session)
-      .run((claims) => source.translate({ ...observed, ...images, claims }), images.knownImages);
-    // Builds and pulls take minutes, in which pods move and Jobs end.
-    const whole = await deploy(session, source, request, await observe(client), images);
-    const part = partOf(whole, neededIn(whole, request));
-    const live = [...(await client.running()), ...(await client.objects([INGRESSES]))];
-    const pods = await client.pods();
-    await checkPorts(session, observed.existing, live, pods);
-    report.progress(`Project ${client.project} is up in the namespace ${client.namespace}.\n`);
-    for (const line of summaryOf(part, live, pods, observed)) report.progress(`    ${printable(line)}\n`);
-    return part.services.flatMap((service) => urlsOf(service, live));
+  const missing = await missingClaims(session.client, chosen);
+  refuse([...unmetNeeds(chosen, first), ...missing.map((name) => missingClaimText(name, session.client.namespace))]);
+  await request.importer?.(session).prepare(draft);
+  if (!(await session.client.hasNamespace())) await session.client.createNamespace();
+  const { client, report } = session;
+  await (request.resumesMs ? repeatFailure(session, source, request.resumesMs) : untilIdle(session));
+  const observed = await observeSettled(session);
+  if (!request.importer) refuseUnfinished(observed.claims);
+  // An interrupted import has left these, and they hold its claims.
+  for (const pod of observed.machines.pods.filter(isReceiver)) await client.discard(pod);
+  const images = await resolveImages(session, source, observed, {
+    choose: (translation) => chosenIn(translation, request, observed),
+    build: request.build === false ? 'never' : 'always',
+    pulls: (one) =>
+      request.pull ?? deployedAs(one, observed.existing).some(({ metadata }) => metadata.annotations?.[PULLED]),
   });
+  await request
+    .importer?.(session)
+    .run((claims) => source.translate({ ...observed, ...images, claims }), images.knownImages);
+  let whole = draft;
+  const plan = async () => {
+    // Builds and pulls take minutes, in which pods move and Jobs end.
+    const planned = await planDeployment(session, source, request, await observe(client), images);
+    whole = planned.whole;
+    return planned.work;
+  };
+  await operate(session, 'up', plan, source.project.commit?.inputs);
+  const part = partOf(whole, neededIn(whole, request));
+  const [running, ingresses, pods] = await Promise.all([client.running(), client.objects([INGRESSES]), client.pods()]);
+  const live = [...running, ...ingresses];
+  await checkPorts(session, observed.existing, live, pods);
+  report.progress(`Project ${client.project} is up in the namespace ${client.namespace}.\n`);
+  for (const line of summaryOf(part, live, pods, observed)) report.progress(`    ${printable(line)}\n`);
+  return part.services.flatMap((service) => urlsOf(service, live));
 }
 
 /** Pulls the images on the services' machines, and replaces no container. */
-export async function pull(unlocked: Session, source: Source, names: readonly string[]): Promise<void> {
-  if (!(await unlocked.client.hasNamespace())) await unlocked.client.createNamespace();
-  await withLock(unlocked, 'pull', async (session) => {
-    const observed = await observe(session.client);
-    const draft = source.translate(observed);
-    const isBuilt = (reference: string) =>
-      draft.builds.some(({ service }) =>
-        reference.endsWith(`/${session.client.namespace}/${objectName(service)}:latest`),
-      );
-    const services = servicesNamed(draft, names).map((one) => ({
-      ...one,
-      images: one.images.filter(({ reference }) => !isBuilt(reference)),
-    }));
-    const before = deployedImages(draft, observed.existing).knownImages;
-    const { knownImages } = await resolveImages(session, source, observed, {
-      choose: () => services,
-      build: 'never',
-      pulls: () => true,
-    });
-    const after = services
-      .filter(({ images }) => images.some(({ service }) => knownImages.get(service)?.id !== before.get(service)?.id))
-      .flatMap((one) => deployedAs(one, observed.existing))
-      .flatMap((one) => [
-        ...annotation(one, PULLED, 'true'),
-        { type: 'say', text: `${serviceOf(one)}: has a new image, which skein up deploys` } as const,
-      ]);
-    await execute(session, { ...EMPTY_PLAN, after }, observed);
+export async function pull(session: Session, source: Source, names: readonly string[]): Promise<void> {
+  if (!(await session.client.hasNamespace())) await session.client.createNamespace();
+  const observed = await observe(session.client);
+  const draft = source.translate(observed);
+  const isBuilt = (reference: string) =>
+    draft.builds.some(({ service }) =>
+      reference.endsWith(`/${session.client.namespace}/${objectName(service)}:latest`),
+    );
+  const services = servicesNamed(draft, names).map((one) => ({
+    ...one,
+    images: one.images.filter(({ reference }) => !isBuilt(reference)),
+  }));
+  const before = deployedImages(draft, observed.existing).knownImages;
+  const { knownImages } = await resolveImages(session, source, observed, {
+    choose: () => services,
+    build: 'never',
+    pulls: () => true,
   });
+  const after = services
+    .filter(({ images }) => images.some(({ service }) => knownImages.get(service)?.id !== before.get(service)?.id))
+    .flatMap((one) => deployedAs(one, observed.existing))
+    .flatMap((one) => [
+      ...annotation(one, PULLED, 'true'),
+      { type: 'say', text: `${serviceOf(one)}: has a new image, which skein up deploys` } as const,
+    ]);
+  await execute(session, { ...EMPTY_PLAN, after }, observed);
 }

@@ -16,8 +16,8 @@ import type { Observed } from './observe.js';
 import type { Operation, Plan, Step } from './plan.js';
 import { isClaim, isWorkload } from './project-client.js';
 import { deployedMark, instantWarnings } from './rewind-plan.js';
-import type { Session } from './session.js';
-import { isSameTemplate, readVersions } from './versions.js';
+import type { OperationSession } from './session.js';
+import { isSameTemplate, lastVersion } from './versions.js';
 
 /** Whether the step starts a program that the data has not met yet. */
 export const isChange = ({ operations }: Step): boolean =>
@@ -40,25 +40,16 @@ const noPoint = (details: readonly string[]): Warning => ({
   details,
 });
 
-/** Is awaited once every volume that can have a point has it. */
-type OnTaken = (point: { atMs: number; version: string }) => Promise<void>;
-
 export class UpdatePoint {
   private constructor(
-    private readonly session: Session,
+    private readonly session: OperationSession,
     private readonly claims: readonly ClaimPoints[],
     /** The mark of the recorded version that runs until the point. */
     private readonly version: string,
-    private readonly onTaken: OnTaken,
   ) {}
 
   /** Undefined if the plan needs no point, or can have none. */
-  static async of(
-    session: Session,
-    plan: Plan,
-    { existing }: Observed,
-    onTaken: OnTaken,
-  ): Promise<UpdatePoint | undefined> {
+  static async of(session: OperationSession, plan: Plan, { existing }: Observed): Promise<UpdatePoint | undefined> {
     const { client, report } = session;
     const bound = existing.flatMap((one) => (isClaim(one) && one.spec?.volumeName ? one.metadata.name : []));
     if (!plan.steps.some(isChange) || bound.length === 0) return undefined;
@@ -67,8 +58,8 @@ export class UpdatePoint {
       const claims = own.filter(({ refusal }) => refusal === undefined);
       for (const { claim, refusal } of own)
         if (refusal !== undefined) report.progress(`volume ${claim}: no point, because ${printable(refusal)}\n`);
-      const version = claims.length > 0 ? deployedMark((await readVersions(client))[0], existing) : undefined;
-      return version === undefined ? undefined : new UpdatePoint(session, claims, version, onTaken);
+      const version = claims.length > 0 ? deployedMark(await lastVersion(client), existing) : undefined;
+      return version === undefined ? undefined : new UpdatePoint(session, claims, version);
     } catch (error) {
       await announce(session, [noPoint([errorText(error)])]);
       return undefined;
@@ -77,7 +68,7 @@ export class UpdatePoint {
 
   /** `steps` are about to begin. Their own operations start what is stopped here. */
   async take(steps: readonly Step[], perform: (operations: readonly Operation[]) => Promise<void>): Promise<void> {
-    const { client, report } = this.session;
+    const { client, report, journal } = this.session;
     const claims = this.claims.map(({ claim }) => claim);
     const workloads = steps
       .flatMap(stoppedBy)
@@ -88,12 +79,15 @@ export class UpdatePoint {
       throw error;
     }
     try {
+      // The new version may have run since.
+      if (journal.progress.point !== undefined) return;
       await perform([...workloads.flatMap(suspension), { type: 'await-stop', workloads }]);
       const { atMs, failures, uncopied } = await client
         .data<DataOutcome & { atMs: number }>('take', { claims, cause: 'update', version: this.version })
         .catch((error: unknown) => ({ atMs: 0, failures: [errorText(error)], uncopied: [] }));
-      if (failures.length > 0) return await announce(this.session, [noPoint(failures)]).catch(resume);
-      await this.onTaken({ atMs, version: this.version });
+      if (failures.length > 0) await announce(this.session, [noPoint(failures)]).catch(resume);
+      await journal.advance({ point: failures.length > 0 ? null : { atMs, version: this.version } });
+      if (failures.length > 0) return;
       report.progress(`Took the point ${pointText(atMs)} of ${claims.join(', ')}.\n`);
       for (const text of instantWarnings(this.claims)) report.progress(`Note: ${printable(text)}.\n`);
       if (uncopied.length > 0) warn(`the point of ${uncopied.join(', ')} is on one machine only so far`);

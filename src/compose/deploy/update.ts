@@ -1,44 +1,34 @@
 /**
- * Carries out the plan of `up` or `rollback` as a recorded deployment, and takes it back if it fails (ADR 85).
+ * Carries out the plan of `up` or `rollback`, takes it back if it fails, and records the version (ADR 85).
  *
- * | step | after an interruption, the next command |
+ * | phase | another peer goes on with |
  * |---|---|
- * | the new Secrets are created | uses or deletes them |
- * | the deployment is recorded, and the services are rolled out | continues it; a failure takes back both |
- * | it has failed, and is taken back | the same; the Git runner only finishes taking it back |
- * | it has succeeded, and what is obsolete is deleted | deletes the rest; a failure returns to this version |
+ * | none | the plan from its start, without a second point |
+ * | `undoing` | taking it back |
+ * | `committed` | deleting what is obsolete |
  */
 import type { Stored } from '../../api/object.js';
 import { pointText } from '../../api/storage/points.js';
 import { printable } from '../../base/printable.js';
 import { reasonToStay } from './changed-data.js';
-import { DeploymentRecord, readInterrupted, type DeploymentProgress, type Interrupted } from './deployment-record.js';
-import { baselineOf, continues, deploymentOf, type Deployment } from './deployment.js';
+import { deploymentOf } from './deployment.js';
 import { DeployError, ReportedError } from './environment.js';
 import { leftText } from './execute.js';
 import { isHeld, isSuspended } from './lifecycle-plan.js';
 import { restoreHomes } from './machines.js';
 import { stillServing } from './new-code.js';
 import type { Observed } from './observe.js';
-import { EMPTY_PLAN, operationsOf, type Operation, type Plan } from './plan.js';
+import { EMPTY_PLAN, operationsOf, type Plan } from './plan.js';
 import { isWorkload } from './project-client.js';
 import { Rollout } from './rollout.js';
 import { endedBy, refusalsOf } from './rules.js';
-import type { Session } from './session.js';
+import type { OperationSession, Progress, Session } from './session.js';
 import { planUndo } from './undo-plan.js';
 import { UpdatePoint } from './update-point.js';
-import { hasVersions } from './versions.js';
-
-const MAX_FAILURE_CHARS = 400;
-
-/** Whether a plan that fails is taken back. */
-export type Undo = 'never' | 'if-safe' | 'always';
-
-export interface UpdateRequest extends Pick<Deployment, 'target' | 'inputs'> {
-  readonly undo: Undo;
-  /** Records the version, once the deployment has succeeded. */
-  readonly recordVersion: () => Promise<void>;
-}
+import { readHistory, recordVersion } from './versions.js';
+import { errorText } from '../../base/log.js';
+import type { DeployWork } from './operation/order.js';
+import { hasWorked } from './version-entry.js';
 
 /** Returns every workload, also after one that stays unhealthy, and reports the outcome. */
 async function rollBack(session: Session, undo: Plan, baseline: Observed): Promise<void> {
@@ -70,7 +60,7 @@ function refusalsToUndo(undo: Plan, baseline: Observed, now: readonly Stored[]):
 }
 
 /** The command that returns to the data from before the update, for a project that was not rolled back. */
-function wayBack({ point }: DeploymentProgress): string {
+function wayBack({ point }: Progress): string {
   if (!point) return '';
   const commands = point.version
     ? 'skein rollback --data'
@@ -79,95 +69,75 @@ function wayBack({ point }: DeploymentProgress): string {
 }
 
 /** For `--rollback`, which takes an update back whatever it has done to the data. */
-function noteData({ report }: Session, { point }: DeploymentProgress): void {
+function noteData({ report }: Session, { point }: Progress): void {
   if (point)
     report.warning(`If the update has changed data, return that too with skein rewind --to ${pointText(point.atMs)}\n`);
 }
 
-interface Failed {
-  readonly deployment: Deployment;
-  readonly baseline: Observed;
-  /** The deployment writes to a project that had workloads. */
-  readonly isUpdate: boolean;
-  readonly error: unknown;
-}
+const undoOf = ({ plan, observed }: DeployWork, now: readonly Stored[]) =>
+  planUndo(deploymentOf(plan, observed).entries, observed.existing, now);
 
-async function afterFailure(session: Session, record: DeploymentRecord, failed: Failed, undo: Undo): Promise<void> {
-  const { client, report } = session;
-  const { deployment, baseline, isUpdate, error } = failed;
-  const hasNeverRun = isUpdate && undo === 'if-safe' && deployment.wasFailing && !(await hasVersions(client));
-  if (!isUpdate || hasNeverRun || undo === 'never')
-    return report.warning(leftText(client) + (isUpdate ? wayBack(record.progress) : ''));
-  const failedState = await client.objects();
-  const undoFrom = (now: readonly Stored[]) => planUndo(deployment.entries, baseline.existing, now);
-  const [refusal] = refusalsToUndo(undoFrom(failedState), baseline, failedState);
-  const facts = { deployment, baseline, progress: record.progress };
-  const reason = refusal ?? (undo === 'if-safe' ? await reasonToStay(session, facts, failedState) : undefined);
-  if (reason !== undefined) {
-    const serving = stillServing(baseline.existing, failedState, await client.pods());
-    const left = serving.length > 0 ? ` The earlier version of ${serving.join(', ')} still serves.` : '';
-    const advice = 'Run skein up to go on, or skein rollback if the earlier version can read the data';
-    return report.warning(
-      `The update is not rolled back: ${printable(reason)}.${left} ${advice}.\n${wayBack(record.progress)}`,
-    );
+/** Says why if it is not. */
+async function isToBeUndone(session: OperationSession, work: DeployWork): Promise<boolean> {
+  const { client, report, journal } = session;
+  const { plan, observed: baseline, undo } = work;
+  const deployment = deploymentOf(plan, baseline);
+  const isUpdate = writesIn(plan) && baseline.existing.some(isWorkload);
+  const hasNeverRun =
+    isUpdate && undo === 'if-safe' && deployment.wasFailing && !(await readHistory(client)).some(hasWorked);
+  if (!isUpdate || hasNeverRun || undo === 'never') {
+    report.warning(leftText(client) + (isUpdate ? wayBack(journal.progress) : ''));
+    return false;
   }
-  if (undo === 'always') noteData(session, record.progress);
-  const failure =
-    error instanceof DeployError ? error.message.split('\n', 1)[0]?.slice(0, MAX_FAILURE_CHARS) : undefined;
-  await record.advance({ phase: 'undoing', failure });
-  await rollBack(session, undoFrom(await client.objects()), baseline);
+  const failedState = await client.objects();
+  const [refusal] = refusalsToUndo(undoOf(work, failedState), baseline, failedState);
+  const facts = { deployment, baseline, progress: journal.progress };
+  const reason = refusal ?? (undo === 'if-safe' ? await reasonToStay(session, facts, failedState) : undefined);
+  if (reason === undefined) {
+    if (undo === 'always') noteData(session, journal.progress);
+    return true;
+  }
+  const serving = stillServing(baseline.existing, failedState, await client.pods());
+  const left = serving.length > 0 ? ` The earlier version of ${serving.join(', ')} still serves.` : '';
+  const advice = 'Run skein up to go on, or skein rollback if the earlier version can read the data';
+  report.warning(
+    `The update is not rolled back: ${printable(reason)}.${left} ${advice}.\n${wayBack(journal.progress)}`,
+  );
+  return false;
 }
 
-/** The interrupted deployment that `plan` continues, if there is one. */
-async function continued({ client, report }: Session, plan: Plan, observed: Observed) {
-  const begun = await readInterrupted(client, observed);
-  if (!begun || begun.progress.phase === 'committed' || !continues(plan, begun, observed)) return undefined;
-  report.progress('Continuing the deployment that was interrupted.\n');
-  return begun;
+const writesIn = (plan: Plan) => operationsOf(plan).some(({ type }) => type === 'apply');
+
+async function rollOut(session: OperationSession, { plan, observed }: DeployWork): Promise<void> {
+  const point = await UpdatePoint.of(session, plan, observed);
+  await new Rollout(session, plan, observed, point).run();
 }
 
-const createsSecret = (one: Operation) => one.type === 'apply' && one.object.kind === 'Secret';
-
-export async function update(session: Session, plan: Plan, observed: Observed, request: UpdateRequest): Promise<void> {
-  const { undo, target, inputs } = request;
-  const operations = operationsOf(plan);
-  const begun = await continued(session, plan, observed);
-  const deployment = { ...deploymentOf(plan, observed, begun), target, inputs };
-  const record = new DeploymentRecord(session, { phase: 'applying', point: begun?.progress.point });
-  const point = await UpdatePoint.of(session, plan, observed, async (taken) => {
-    // Without a version, the data may be that of the interrupted deployment, whose own point is the way back.
-    if (taken.version !== '' || !record.progress.point) await record.advance({ point: taken });
-  });
-  const rest = { ...plan, before: plan.before.filter((one) => !createsSecret(one)) };
-  const rollout = new Rollout(session, rest, observed, point);
-  const needsRecord = deployment.entries.length > 0 || target !== undefined;
-  try {
-    // No pod uses them yet. They come first, so that the record cannot take their place in a quota.
-    await rollout.perform(plan.before.filter(createsSecret));
-    await (needsRecord ? record.open(deployment) : record.close());
-    await rollout.run();
-  } catch (error) {
-    if (plan.steps.length === 0) throw error;
-    session.report.failure(error);
-    const baseline = baselineOf(deployment, observed);
-    const writes = begun !== undefined || operations.some(({ type }) => type === 'apply');
-    const failed = { deployment, baseline, isUpdate: writes && baseline.existing.some(isWorkload), error };
-    await afterFailure(session, record, failed, undo);
-    await record.close();
+/** Throws unless it succeeds. A cancellation counts as a failure. */
+export async function update(cancellable: OperationSession, work: DeployWork): Promise<void> {
+  const session = { ...cancellable, cancelled: undefined };
+  const { client, report, journal } = session;
+  const { plan, observed } = work;
+  const record = (outcome: 'Deployed' | 'Failed' | 'Undone', failure?: string) =>
+    recordVersion(session, work, { outcome, failure, point: journal.progress.point });
+  if (journal.progress.phase === undefined) {
+    try {
+      await rollOut(cancellable, work);
+      await journal.advance({ phase: 'committed' });
+    } catch (error) {
+      report.failure(error);
+      if (!(await isToBeUndone(session, work))) {
+        if (writesIn(plan)) await record('Failed', errorText(error));
+        throw new ReportedError();
+      }
+      await journal.advance({ phase: 'undoing', failure: errorText(error) });
+    }
+  }
+  if (journal.progress.phase === 'undoing') {
+    await rollBack(session, undoOf(work, await client.objects()), observed);
+    await record('Undone', journal.progress.failure);
     throw new ReportedError();
   }
-  // The files tell the next `up` what is left to do. Only the record tells that to the next `rollback`.
-  await (target ? record.advance({ phase: 'committed' }) : record.close());
-  await rollout.perform(plan.after);
-  await request.recordVersion();
-  if (target) await record.close();
-}
-
-/** Goes on with taking back a deployment that has failed, and throws that failure again. */
-export async function finishUndo(session: Session, begun: Interrupted, observed: Observed): Promise<never> {
-  const baseline = baselineOf(begun, observed);
-  session.report.failure(new DeployError(printable(begun.progress.failure ?? '')));
-  await rollBack(session, planUndo(begun.entries, baseline.existing, observed.existing), baseline);
-  await new DeploymentRecord(session, begun.progress).close();
-  throw new ReportedError();
+  await new Rollout(session, plan, observed).perform(plan.after);
+  await record('Deployed');
 }

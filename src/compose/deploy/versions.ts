@@ -1,35 +1,42 @@
 /**
- * The record of a project's last two successful deployments, for `skein rollback`. A version has every object but the
- * claims, with the contents of variables and files. Older ones are deleted when a new one is complete.
+ * A project's history. A version has every object but the claims, with the contents of variables and files, and a
+ * summary beside them. Its number never changes, and a rollback adds a version too.
  */
 import * as z from 'zod';
 import type { KubeObject, Stored } from '../../api/object.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
-import type { Pod } from '../../api/types/core-v1.js';
+import type { Pod, Secret } from '../../api/types/core-v1.js';
 import { rfc3339 } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
-import type { Random } from '../../base/random.js';
 import { sameJson } from '../../base/same-json.js';
 import { recordedImages } from '../translate/images.js';
 import { objectName, shortHash, VERSION_ANNOTATION } from '../translate/names.js';
-import { identityOf, type ServicePlan } from '../translate/translate.js';
+import { identityOf } from '../translate/translate.js';
 import { printable } from '../../base/printable.js';
 import { containersOf, serviceOf, settingsIn, templateOf } from './changes.js';
 import { statusesOf } from './progress.js';
 import { isWorkload, type ProjectClient } from './project-client.js';
-import { DeployError, type Environment } from './environment.js';
+import { DeployError } from './environment.js';
 import {
   areOfProject,
   contentOf,
   objectSchema,
-  partsOf,
   recordSecrets,
   recordsOf,
   secretsFor,
+  type RecordKind,
   type StoredRecord,
 } from './record-secrets.js';
+import { compareText } from '../../base/text-order.js';
+import { parseNote } from '../translate/names.js';
+import type { Deployed, DeployWork } from './operation/order.js';
+import type { OperationSession, Session } from './session.js';
+import { hasWorked, summarySchema, type Entry, type Summary } from './version-entry.js';
 
-const KEPT_VERSIONS = 2;
+export const KEPT_VERSIONS = 10;
+/** However many failures follow them. */
+const KEPT_SUCCESSES = 2;
+const MAX_FAILURE_CHARS = 6_000;
 
 const versionSchema = z.object({
   services: z.array(
@@ -54,11 +61,6 @@ const versionSchema = z.object({
   time: z.string(),
 });
 
-type Deployed = Pick<
-  ServicePlan,
-  'name' | 'workload' | 'objects' | 'dependencies' | 'mayFinish' | 'mustFinish' | 'unhealthySeconds' | 'urls'
->;
-
 export interface RecordedService extends Deployed {
   /** The images that ran, by container, as its status names them. */
   readonly imageIds: Readonly<Record<string, string>>;
@@ -79,19 +81,41 @@ function decoded(stored: StoredRecord, project: string): Version | undefined {
   return objects && areOfProject(objects, project) ? (content as Version) : undefined;
 }
 
-/** The newest first. */
-export async function readVersions(client: ProjectClient): Promise<Version[]> {
-  return recordsOf('version', await recordSecrets(client))
-    .slice(0, KEPT_VERSIONS)
-    .map((stored) => {
-      const version = decoded(stored, client.project);
-      if (version) return version;
-      throw new DeployError(printable(`the record in the Secret ${stored.parts[0]?.metadata.name} is damaged`));
-    });
+const imagesOf = (services: readonly Deployed[]) =>
+  services.map(({ name, workload }) => ({ name, images: containersOf(workload).map(({ image = '' }) => image) }));
+
+/** Only with `project` is a record without a summary unpacked. There are never more than two of those. */
+function entryOf(stored: StoredRecord, kind: RecordKind, project: string | undefined): Entry {
+  const text = Buffer.from(stored.parts[0]?.data?.['summary'] ?? '', 'base64').toString();
+  const summary = summarySchema.safeParse(parseNote(text)).data;
+  if (summary) return { ...summary, ...stored };
+  const { time = '', services = [] } = (project !== undefined && decoded(stored, project)) || {};
+  return { ...stored, time, services: imagesOf(services), ...(kind === 'failure' && { outcome: 'Failed' }) };
 }
 
-export const hasVersions = async (client: ProjectClient): Promise<boolean> =>
-  partsOf('version', await recordSecrets(client)).length > 0;
+function historyIn(secrets: readonly Stored<Secret>[], project: string): Entry[] {
+  return (['version', 'failure'] as const)
+    .flatMap((kind) =>
+      recordsOf(kind, secrets).map((stored, at) => entryOf(stored, kind, at < KEPT_SUCCESSES ? project : undefined)),
+    )
+    .toSorted((a, b) => b.number - a.number || compareText(b.time, a.time));
+}
+
+/** The newest first. Both sides of a network partition may have used a number. */
+export const readHistory = async (client: ProjectClient): Promise<Entry[]> =>
+  historyIn(await recordSecrets(client), client.project);
+
+export function versionIn(entry: Entry, project: string): Version {
+  const version = decoded(entry, project);
+  if (version) return version;
+  throw new DeployError(printable(`the record in the Secret ${entry.parts[0]?.metadata.name} is damaged`));
+}
+
+/** The last one that worked. */
+export async function lastVersion(client: ProjectClient): Promise<Version | undefined> {
+  const entry = (await readHistory(client)).find(hasWorked);
+  return entry && versionIn(entry, client.project);
+}
 
 function recorded(service: Deployed, pods: readonly Pod[]): RecordedService {
   const { name, workload, objects, dependencies, mayFinish, mustFinish, unhealthySeconds, urls } = service;
@@ -166,34 +190,68 @@ function imageHolder({ services }: Version, { metadata: { name, uid } }: Stored)
   };
 }
 
-async function write(client: ProjectClient, version: Version, number: number, random: Random): Promise<void> {
-  const secrets = secretsFor(client.project, { kind: 'version', number, content: version }, random);
-  for (const [index, secret] of secrets.entries()) {
+async function write({ client, random }: Session, number: number, version: Version, summary: Summary): Promise<void> {
+  const kind = hasWorked(summary) ? 'version' : 'failure';
+  for (const [index, secret] of secretsFor(
+    client.project,
+    { kind, number, content: version, summary },
+    random,
+  ).entries()) {
     const made = await client.apply(secret);
-    const holder = index === 0 ? imageHolder(version, made) : undefined;
+    const holder = index === 0 && kind === 'version' ? imageHolder(version, made) : undefined;
     if (holder) await client.apply(holder);
   }
 }
 
-/**
- * Records a successful deployment unless it is the recorded one; with `replacesLast`, in place of that. A failure is
- * only a warning, because the project is up.
- */
-export async function recordVersion(
-  client: ProjectClient,
-  deployed: readonly Deployed[],
-  { clock, random, report }: Environment,
-  { replacesLast = false, rewritten = [] }: { replacesLast?: boolean; rewritten?: readonly KubeObject[] } = {},
-): Promise<void> {
+/** Of the entries before a new one. */
+function keptOf(history: readonly Entry[], summary: Summary): Entry[] {
+  const successes = history.filter(hasWorked).slice(0, KEPT_SUCCESSES - Number(hasWorked(summary)));
+  const others = history.filter((one) => !successes.includes(one));
+  return [...successes, ...others.slice(0, KEPT_VERSIONS - 1 - successes.length)];
+}
+
+export type Change = Pick<DeployWork, 'services' | 'rewritten' | 'commit' | 'of'>;
+
+interface End extends Required<Pick<Summary, 'outcome'>> {
+  readonly point?: Summary['point'] | null;
+  readonly failure?: string | undefined;
+  /** It has replaced the data, so it is a new version even if its objects are the same. */
+  readonly isNew?: boolean;
+}
+
+/** Records a deployment, unless it has changed nothing. A failure is only a warning, because that has happened. */
+export async function recordVersion(session: OperationSession, change: Change, end: End): Promise<void> {
+  const { client, clock, report, operation, journal } = session;
   try {
-    const secrets = partsOf('version', await recordSecrets(client));
-    const stored = recordsOf('version', secrets);
-    const last = stored[0] && decoded(stored[0], client.project);
-    const version = await versionOf(client, deployed, last, rewritten);
-    if (last && isSameVersion(version, last)) return;
-    await write(client, { ...version, time: rfc3339(clock.nowMs()) }, (stored[0]?.number ?? 0) + 1, random);
-    const kept = stored.slice(replacesLast || !last ? 1 : 0).slice(0, last ? KEPT_VERSIONS - 1 : 0);
-    for (const secret of secrets) if (!kept.some(({ parts }) => parts.includes(secret))) await client.discard(secret);
+    const secrets = await recordSecrets(client);
+    const history = historyIn(secrets, client.project);
+    const good = history.find(hasWorked);
+    if (good) journal.noteVersion(good.number);
+    if (history.some((one) => one.operation === operation.id)) return;
+    const last = good && decoded(good, client.project);
+    const version = await versionOf(client, change.services, last, change.rewritten);
+    const isRunning = history.find(({ outcome }) => outcome !== 'Undone') === good;
+    if (hasWorked(end) && !end.isNew && isRunning && last && isSameVersion(version, last)) return;
+    // A version's time marks its points, so no two may have the same.
+    const time = rfc3339(
+      Math.max(clock.nowMs(), ...history.slice(0, 1).map((one) => (Date.parse(one.time) || 0) + 1000)),
+    );
+    const summary: Summary = {
+      time,
+      outcome: end.outcome,
+      operation: operation.id,
+      author: operation.user,
+      commit: change.commit,
+      of: change.of,
+      point: end.point ?? undefined,
+      failure: end.failure?.slice(0, MAX_FAILURE_CHARS),
+      services: imagesOf(version.services),
+    };
+    const number = (history[0]?.number ?? 0) + 1;
+    await write(session, number, { ...version, time }, summary);
+    if (hasWorked(summary)) journal.noteVersion(number);
+    const kept = new Set(keptOf(history, summary).flatMap(({ parts }) => parts));
+    for (const secret of secrets) if (!kept.has(secret)) await client.discard(secret);
   } catch (error) {
     report.warning(`Warning: this version could not be recorded for skein rollback: ${printable(errorText(error))}\n`);
   }

@@ -43,9 +43,10 @@ interface Reader {
  */
 export function rightsOf(
   reader: Reader,
-  { rest: node, userName = '', isAllowed }: Pick<RouteCall, 'rest' | 'userName' | 'isAllowed'>,
+  { rest: node, user, isAllowed }: Pick<RouteCall, 'rest' | 'user' | 'isAllowed'>,
 ): BuildRights {
   if (isAllowed(creating(NODES, '', node, 'proxy'))) return { mayUseClassic: true };
+  const userName = user?.name ?? '';
   const [namespace = '', name = ''] = userName.startsWith(ACCOUNT) ? userName.slice(ACCOUNT.length).split(':') : [];
   const home = reader.get({ group: '', resource: NAMESPACES.resource, namespace: '', name: namespace });
   if (name === RUNNER && home?.metadata.labels?.[RUNNER_LABEL] !== undefined) return { mayUseClassic: false };

@@ -147,7 +147,11 @@ class Attempt {
     const approve = (risks: readonly Warning[]) =>
       this.approve(previews ? risks.filter(({ kind }) => kind !== 'data') : [...risks, ...closing]);
     const request = { services: [], deps: true, recreate: 'changed', undo: 'if-safe', removeOrphans: true } as const;
-    const urls = await up({ ...session, approve }, source, { ...request, warnings, resumes });
+    const urls = await up({ ...session, approve }, source, {
+      ...request,
+      warnings,
+      resumesMs: resumes ? this.state.sinceMs : undefined,
+    });
     return {
       result: 'Deployed',
       urls: urls.slice(0, 5).map(this.log.mask),
@@ -160,14 +164,11 @@ class Attempt {
     const { source, clock, confirm, settings } = this.run;
     const { name, namespace } = this.target;
     const { write } = this.log;
-    const id = `git/${source.name}`;
     return {
       client: new ProjectClient(source.client, clock, name, namespace, confirm),
       clock,
       random: systemRandom,
       timeoutMs: settings.timeoutMs,
-      // This runner has the Lease, so the project's lock need not wait for an earlier one.
-      owner: { id, hasEnded: (other) => other === id },
       report: {
         progress: write,
         warning: write,

@@ -1,16 +1,19 @@
 /** Has the peer run a command on a Compose project, as the user who signed in. */
-import { PROJECTS_PATH, type ProjectMessage, type ProjectRequest } from '../../api/skein/project-commands.js';
+import { type ProjectMessage, type ProjectRequest } from '../../api/skein/project-commands.js';
 import type { Api } from './api.js';
 import { eachLine } from './json-lines.js';
+import { PROJECTS_PATH } from '../../api/skein/projects.js';
 
 /** Resolves with whether the command has succeeded. Rejects if it was refused, or if its result is unknown. */
 export async function runCommand(
   api: Api,
-  { namespace, project, command, isDryRun, toMs }: ProjectRequest,
+  { namespace, project, command, isDryRun, to, after }: ProjectRequest,
   onMessage: (message: ProjectMessage) => void,
 ): Promise<boolean> {
   const path = [PROJECTS_PATH, ...[namespace, project, command].map(encodeURIComponent)].join('/');
-  const query = [...(isDryRun ? ['dryRun=true'] : []), ...(toMs === undefined ? [] : [`to=${toMs}`])].join('&');
+  const given = { dryRun: isDryRun || undefined, to, after };
+  const pairs = Object.entries(given).flatMap(([key, value]) => (value === undefined ? [] : [[key, String(value)]]));
+  const query = new URLSearchParams(pairs).toString();
   const response = await api.request(query ? `${path}?${query}` : path, { method: 'POST' });
   let ok: boolean | undefined;
   const cause = await eachLine(response, (line) => {
@@ -19,7 +22,7 @@ export async function runCommand(
     else onMessage(message);
   }).catch((error: unknown) => error);
   if (ok !== undefined) return ok;
-  throw new Error('The connection to the peer was lost, so the command may not have finished.', { cause });
+  throw new Error('The connection to the peer was lost, but the operation goes on in the cluster.', { cause });
 }
 
 /** Resolves with all messages of a command that changes nothing, or rejects with its failure. */

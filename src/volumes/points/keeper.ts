@@ -255,11 +255,11 @@ export class PointKeeper implements Service {
     void copies.spread(volume).then((outcome) => (attempt.nextMs = clock.monotonicMs() + NEXT_SPREAD_MS[outcome]));
   }
 
-  /** An idle volume gets no point, but only if it was still idle at the instant of the others. */
+  /** An idle project gets no point. Otherwise every volume does, and an idle one shares all its data with the last. */
   private async takeDue(project: readonly PersistentVolume[], byVolume: ReadonlyMap<string, readonly Point[]>) {
     const { clock, has, points, rewinder } = this.deps;
     const changed: string[] = [];
-    const idle: Point[] = [];
+    const idle = new Map<string, number>();
     for (const object of project) {
       const volume = handleOf(object);
       const choice = this.choiceOf(object);
@@ -270,21 +270,15 @@ export class PointKeeper implements Service {
       const last = own.toSorted((a, b) => a.atMs - b.atMs).at(-1);
       const isUnfit = (await points.disk.refusalOf(volume)) !== undefined;
       const isIdle = !isUnfit && last !== undefined && (await points.disk.isUnchangedSince(last));
-      if (isUnfit || isIdle) this.skipped.set(volume, slotMs);
+      if (isUnfit) this.skipped.set(volume, slotMs);
+      else if (isIdle) idle.set(volume, slotMs);
       else changed.push(volume);
-      if (isIdle) idle.push(last);
     }
-    if (changed.length === 0) return;
+    if (changed.length === 0) return idle.forEach((slotMs, volume) => this.skipped.set(volume, slotMs));
     if (roomForPoints(await points.disk.room()) < 0) throw new Error('its volume pool is short of room');
     if ((await points.disk.list()).length >= MAX_POINTS_OF_NODE) throw new Error(`it has ${MAX_POINTS_OF_NODE} points`);
     const occasion = { atMs: Math.floor(clock.nowMs()), cause: 'scheduled', version: '' } as const;
     this.notePoint();
-    await rewinder.take(changed, occasion);
-    const woken = [];
-    for (const point of idle) if (!(await points.disk.isUnchangedSince(point))) woken.push(point.volume);
-    if (woken.length === 0) return;
-    for (const point of await points.disk.list())
-      if (changed.includes(point.volume) && point.atMs === occasion.atMs) await points.disk.erase(point);
-    await rewinder.take([...changed, ...woken], occasion);
+    await rewinder.take([...changed, ...idle.keys()], occasion);
   }
 }

@@ -64,6 +64,8 @@ const POLL_MS = 100;
 
 export class Rewinder {
   private readonly turns = new KeyedMutex();
+  /** By volume, the time of the last rewind that was called off. */
+  private readonly calledOff = new Map<string, number>();
   private readonly rewinding = new Set<readonly string[]>();
 
   constructor(
@@ -146,6 +148,7 @@ export class Rewinder {
     return this.turns.takeAll(volumes, async () => {
       const replicated = [];
       for (const { volume, toMs, orCopy } of targets) {
+        if (this.calledOff.get(volume) === occasion.atMs) throw new Refused('the rewind was cancelled');
         await this.sourceOf(volume, toMs, orCopy);
         const object = await this.untilUnused(volume);
         if (annotationOf(object, COPIES) !== undefined) replicated.push(volume);
@@ -166,6 +169,21 @@ export class Rewinder {
         for (const group of groups) this.rewinding.delete(group);
       }
     });
+  }
+
+  /**
+   * Waits for the rewinds whose own points are those of `targets`, and keeps them from beginning later. Resolves with
+   * the targets that they may have changed.
+   */
+  async callOff<T extends Target>(targets: readonly T[]): Promise<T[]> {
+    for (const { volume, toMs } of targets) this.calledOff.set(volume, toMs);
+    const reached: T[] = [];
+    for (const target of targets) {
+      await this.whenSettled(target.volume);
+      const offers = await this.offers(target.volume, target.orCopy);
+      if (offers.some(({ atMs }) => atMs === target.toMs)) reached.push(target);
+    }
+    return reached;
   }
 
   private async acquire(volume: string): Promise<void> {

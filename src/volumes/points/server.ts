@@ -65,10 +65,12 @@ export function pointHandlers({
       await rewinder.take(names, { atMs: checkedTime(atMs), cause: cause as PointCause, version });
       return rewinder.secure(names, atMs);
     },
-    async 'points.rewind'({ targets, atMs, version }) {
+    async 'points.rewind'({ targets, atMs, version, isReturn }) {
       keeper.notePoint();
-      const uncopied = await rewinder.rewind(targets, { atMs: checkedTime(atMs), version });
-      for (const { volume, toMs } of targets) {
+      const reached = isReturn ? await rewinder.callOff(targets) : targets;
+      if (reached.length === 0) return [];
+      const uncopied = await rewinder.rewind(reached, { atMs: checkedTime(atMs), version });
+      for (const { volume, toMs } of reached) {
         const text = `The data was rewound to ${pointText(toMs)}. The point ${pointText(atMs)} has what it replaced.`;
         warnClaim(events, volumes.get('', volume), 'VolumeRewound', text);
       }

@@ -163,6 +163,31 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await site.until('none is offered', async () => (await a.points.rewinder.offers('data')).length === 0);
   });
 
+  it('are not rewound to after the rewind was called off, which waits for one that has begun', async () => {
+    await begin('scheduled=0', false);
+    const point = await take(a, false);
+    await a.write('second');
+    const callOff = (toMs: number) => finish(a, a.points.rewinder.callOff([{ volume: 'data', toMs }]));
+    const late = site.clock.nowMs() + 1;
+    assert.deepEqual(await callOff(late), []);
+    await assert.rejects(rewind(a, point, late), /was cancelled/);
+    assert.equal(await a.read(), 'second');
+
+    await site.pass(250);
+    const atMs = site.clock.nowMs() + 1;
+    const begun = Promise.allSettled([
+      a.points.rewinder.rewind([{ volume: 'data', toMs: point }], { atMs, version: '' }),
+    ]);
+    await site.until(
+      'it has begun',
+      () => a.points.rewinder.uses().length > 0 || a.read().then((one) => one === 'first'),
+    );
+    assert.deepEqual(await callOff(atMs), [{ volume: 'data', toMs: atMs }]);
+    assert.deepEqual([(await begun)[0].status, await a.read()], ['fulfilled', 'first']);
+    await rewind(a, atMs, atMs + 1);
+    assert.equal(await a.read(), 'second');
+  });
+
   it('leave the old or the new data wherever the agent is killed in a rewind, and the old can be had back', async () => {
     await begin('scheduled=0', false);
     const point = await take(a, false);

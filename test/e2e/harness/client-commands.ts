@@ -17,6 +17,8 @@ export const ROWS: readonly (readonly [words: string, admin: Outcome, user: Outc
   ['up', WORKS, WORKS],
   ['NAP=800 up', WORKS, WORKS],
   ['rollback', WORKS, WORKS],
+  ['history', WORKS, WORKS],
+  ['cancel', WORKS, WORKS],
   ['rewind --to 20m -y', /has no volumes/, /has no volumes/],
   ['ls', WORKS, WORKS],
   ['ps', WORKS, WORKS],

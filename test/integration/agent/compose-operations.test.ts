@@ -95,9 +95,7 @@ describe('the operation of a Compose project', function () {
       await grant('patch');
       assert.match(await until(() => ask('stop')), /is forbidden.*shop:user[^]*"ok":false/);
       await grant('edit');
-      assert.match(await until(() => ask('versions')), /"isDeployed":true.*"name":"worker","images":\["app/);
-      const headers = { 'Impersonate-User': 'system:serviceaccount:shop:user' };
-      await assert.rejects(ask('stop', { headers }), /cannot impersonate a user/);
+      assert.match(await until(() => ask('versions')), /"name":"worker","images":\["app.*"isDeployed":true/);
       assert.match(await ask('stop', { query: { dryRun: true } }), /"ok":true/);
       assert.notEqual(await must('ps -q --status running worker'), '');
       assert.match(await ask('stop'), /worker: stopped[^]*"ok":true/);
@@ -159,7 +157,8 @@ describe('the operation of a Compose project', function () {
       .filter(({ metadata }) => metadata.name.includes('-files-'))
       .flatMap(({ data }) => Object.values(data ?? {}));
     assert.deepEqual(files, [blob.toString('base64')]);
-    assert.equal((await names('secrets')).filter((name) => name.startsWith('shop.version.')).length, 3);
+    // The two versions with the file take two each.
+    assert.equal((await names('secrets')).filter((name) => name.startsWith('shop.version.')).length, 6);
   });
 
   it('returns to the last successful up after one that failed', async () => {
@@ -184,11 +183,10 @@ describe('the operation of a Compose project', function () {
 
   it('shows the log of a new service at its first crash, while it still waits', async () => {
     write({ db: { ...service, command: ['sh', '-c', 'echo no password is set; exit 1'], deploy: {} } });
-    let [shown, passedMs] = ['', 0];
-    const clock = Object.assign(Object.create(systemClock), { monotonicMs: () => passedMs });
-    const running = cli('up', { clock, onOutput: (text) => (shown += text) });
+    let shown = '';
+    const running = cli('up', { onOutput: (text) => (shown += text) });
     const log = /db: it exited with 1, and may still recover.*\n +\| no password is set\n/;
-    await until(() => log.test(shown)).finally(() => (passedMs = Infinity));
-    assert.match((await running).err, /db: timed out/);
+    await until(() => log.test(shown)).finally(() => must('cancel'));
+    assert.match((await running).err, /the operation was cancelled by kubernetes-admin/);
   });
 });

@@ -9,16 +9,18 @@ import { join } from 'node:path';
 import * as kinds from '../../../src/api/resource.js';
 import { IMAGE_INSPECTED, INSPECT_IMAGE } from '../../../src/api/skein/image-settings.js';
 import { systemClock, type Clock } from '../../../src/base/clock.js';
-import { startCluster, type TestCluster } from '../../integration/apiserver/cluster.js';
+import { startWithProjects, type ProjectsCluster } from './projects-cluster.js';
 import type { Json } from '../compose/project.js';
 import { skein } from './terminal.js';
+import { json } from 'node:stream/consumers';
+import { PROJECT_DATA_PATH } from '../../../src/api/storage/points.js';
 
 const { PODS, JOBS, PERSISTENTVOLUMECLAIMS: CLAIMS } = kinds;
 export const WORKLOADS = [kinds.DEPLOYMENTS, kinds.STATEFULSETS, JOBS];
 export const serviceOf = ({ metadata }: Json): string => metadata.labels?.['compose.skein.dev/service'];
 
 interface Stage {
-  cluster: TestCluster;
+  cluster: ProjectsCluster;
   dir: string;
   namespace: string;
   count: number;
@@ -26,8 +28,11 @@ interface Stage {
   history: string[];
   /** As `METHOD URL`. */
   requests: string[];
-  /** After this many writes, no request of the command arrives any more. */
+  /** After this many writes of operations, their controller is killed, and another one takes over. */
   writesLeft: number;
+  kills: number;
+  /** Answers for the nodes about points, which otherwise no volume has. */
+  data: ((action: string, body: Json) => Promise<unknown>) | undefined;
   meanwhile: (() => Promise<unknown>) | undefined;
   /** The node of new pods, and one whose kubelet reports nothing. */
   nodes: { used?: string; lost?: string };
@@ -41,22 +46,50 @@ export function useStage() {
   const stage = { count: 0, writesLeft: Infinity } as Stage;
   const gate = createServer((incoming, answer) => {
     const { method, url = '', headers } = incoming;
-    if (stage.writesLeft <= 0) return void answer.writeHead(400).end();
     stage.requests.push(`${method} ${url}`);
-    if (method !== 'GET' && !url.includes('dryRun') && !(method === 'PATCH' && url.includes('.lock')))
-      stage.writesLeft--;
+    const isWrite = method !== 'GET' && !url.includes('dryRun') && !url.endsWith('/points');
+    if (isWrite && headers['user-agent'] === 'controller' && stage.writesLeft-- === 0) {
+      stage.writesLeft = Infinity;
+      return void kill();
+    }
+    if (stage.data && url.startsWith(PROJECT_DATA_PATH)) {
+      const result = json(incoming).then((body) => stage.data?.(url.split('/').at(-1)!, body));
+      return void result.then((value) => answer.end(JSON.stringify(value)));
+    }
     incoming.pipe(
       request(stage.cluster.url + url, { method, headers }, (reply) =>
         reply.pipe(answer.writeHead(reply.statusCode!, reply.headers)),
-      ),
+      ).on('error', () => answer.destroy()),
     );
   });
+  const gateUrl = () => `http://127.0.0.1:${(gate.address() as AddressInfo).port}`;
+  /** Each wait lets eight seconds pass, in which the stand-ins act. */
+  function steppedClock(): Clock {
+    let passedMs = 0;
+    return Object.assign(Object.create(systemClock), {
+      monotonicMs: () => passedMs,
+      nowMs: () => systemClock.nowMs() + passedMs,
+      async sleep(_: number, signal?: AbortSignal) {
+        signal?.throwIfAborted();
+        passedMs += 8_000;
+        await (settling = settling.then(settle, settle));
+        await stage.meanwhile?.();
+      },
+    });
+  }
+  let settling = Promise.resolve();
+  function kill(): Promise<void> {
+    stage.kills++;
+    return stage.cluster.elect();
+  }
   async function fresh(): Promise<void> {
     Object.assign(stage, {
       namespace: `test-${++stage.count}`,
       history: [],
       requests: [],
       writesLeft: Infinity,
+      kills: 0,
+      data: undefined,
       meanwhile: undefined,
       nodes: {},
       read: undefined,
@@ -64,10 +97,11 @@ export function useStage() {
     await stage.cluster.client.create(kinds.NAMESPACES, { metadata: { name: stage.namespace } });
   }
   before(async () => {
-    stage.cluster = await startCluster();
     await once(gate.listen(0, '127.0.0.1'), 'listening');
+    const clock = Object.assign(steppedClock(), { nowMs: () => systemClock.nowMs() });
+    stage.cluster = await startWithProjects(clock, gateUrl);
     stage.dir = mkdtempSync(join(tmpdir(), 'skein-plan-'));
-    const servers = `clusters: [{name: c, cluster: {server: "http://127.0.0.1:${(gate.address() as AddressInfo).port}"}}]`;
+    const servers = `clusters: [{name: c, cluster: {server: "${gateUrl()}"}}]`;
     writeFileSync(
       join(stage.dir, 'admin.kubeconfig'),
       `${servers}\ncontexts: [{name: x, context: {cluster: c}}]\ncurrent-context: x\n`,
@@ -121,6 +155,15 @@ export function useStage() {
       const own = {
         namespace: stage.namespace,
         name: metadata.uid,
+        ownerReferences: [
+          {
+            apiVersion: workload.apiVersion,
+            kind: kind.kind,
+            name: metadata.name,
+            uid: metadata.uid,
+            controller: true,
+          },
+        ],
         labels,
         annotations: { ...annotations, template: wanted },
       };
@@ -165,16 +208,7 @@ export function useStage() {
   }
 
   function cli(line: string, place = 'a', env = {}) {
-    let passedMs = 0;
-    const clock: Clock = Object.assign(Object.create(systemClock), {
-      monotonicMs: () => passedMs,
-      nowMs: () => systemClock.nowMs() + passedMs,
-      async sleep() {
-        passedMs += 8_000;
-        await settle();
-        await stage.meanwhile?.();
-      },
-    });
+    const clock = steppedClock();
     const args = [
       ...(place ? ['-f', join(stage.dir, place, 'compose.yaml')] : []),
       '-n',
@@ -201,5 +235,5 @@ export function useStage() {
       JSON.stringify({ name: 'shop', services, volumes, networks }),
     );
   }
-  return { stage, fresh, list, names, running, settle, cli, must, effectOf, write };
+  return { stage, fresh, list, names, running, settle, cli, must, effectOf, write, kill, gateUrl };
 }

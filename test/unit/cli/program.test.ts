@@ -44,6 +44,7 @@ Deploy applications:
   start           Start stopped Compose services
   restart         Restart Compose services
   rollback        Return a Compose project to its previous version
+  cancel          End a project's running operation
   rewind          Return a project's data to an earlier time
   git             Deploy Compose projects at every git push
   apply           Create or update objects from manifests

@@ -17,7 +17,7 @@ import {
 } from '../../../src/api/resource.js';
 import { systemClock, type Clock } from '../../../src/base/clock.js';
 import { ONE_OFF_LABEL, ORIGIN_ANNOTATION, PROJECT_LABEL } from '../../../src/compose/translate/names.js';
-import { startCluster, type TestCluster } from '../../integration/apiserver/cluster.js';
+import { startWithProjects, type ProjectsCluster } from './projects-cluster.js';
 import { translated, type Json } from '../compose/project.js';
 import { skein } from './terminal.js';
 
@@ -26,12 +26,24 @@ const VOLUMES: Readonly<Record<string, string[]>> = { db: ['/rows'], plain: [], 
 
 describe('the data of a Compose project on an API server', function () {
   this.timeout(60_000);
-  let cluster: TestCluster;
+  let cluster: ProjectsCluster;
   let dir: string;
   let namespace = '';
   let count = 0;
+  let command = { meanwhile: answerInspections, laterMs: 0 };
+  let passedMs = 0;
+  /** Each pause of a command or its operation takes a second, in which the cluster does its work. */
+  const clock: Clock = Object.assign(Object.create(systemClock), {
+    monotonicMs: () => passedMs,
+    nowMs: () => systemClock.nowMs() + command.laterMs,
+    async sleep() {
+      passedMs += 1_000;
+      await command.meanwhile();
+      await finishDeletions();
+    },
+  });
   before(async () => {
-    cluster = await startCluster();
+    cluster = await startWithProjects(clock);
     dir = mkdtempSync(join(tmpdir(), 'skein-up-'));
     const servers = `clusters: [{name: c, cluster: {server: "${cluster.url}"}}]`;
     writeFileSync(
@@ -75,19 +87,9 @@ describe('the data of a Compose project on an API server', function () {
     }
   }
 
-  /** Each pause of the command takes a second on its clock, in which the cluster does its work. */
   function cli(line: string, compose = '', meanwhile = answerInspections, laterMs = 0) {
     writeFileSync(join(dir, 'compose.yaml'), compose);
-    let nowMs = 0;
-    const clock: Clock = Object.assign(Object.create(systemClock), {
-      monotonicMs: () => nowMs,
-      nowMs: () => systemClock.nowMs() + laterMs,
-      async sleep() {
-        nowMs += 1_000;
-        await meanwhile();
-        await finishDeletions();
-      },
-    });
+    command = { meanwhile, laterMs };
     const args = [...line.split(' '), '-p', 'shop', '-n', namespace, '--project-directory', dir];
     return skein(args, { env: { SKEIN_DATA_DIR: dir }, clock });
   }

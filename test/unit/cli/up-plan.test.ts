@@ -73,29 +73,6 @@ describe('the plan of a Compose command', function () {
     });
   }
 
-  it('waits for a command that renews its lock, and stops writing when it has lost its own', async () => {
-    write({
-      db,
-      web: { ...web, depends_on: { job: { condition: 'service_completed_successfully' } } },
-      job: { ...job, depends_on: ['db'] },
-    });
-    const lock = { metadata: { namespace: stage.namespace, name: 'shop.lock' }, data: { command: 'down' } };
-    await stage.cluster.client.create<Json>(CONFIGMAPS, lock);
-    stage.meanwhile = () =>
-      stage.cluster.client.patch(CONFIGMAPS, stage.namespace, 'shop.lock', 'merge', {
-        data: { renewed: `${++stage.count}` },
-      });
-    assert.match((await cli('up --timeout 1m')).err, /timed out while waiting for another skein down/);
-    assert.equal(stage.history.length, 0);
-    stage.meanwhile = async () => {
-      if (stage.history.length === 0) return;
-      await stage.cluster.client.delete(CONFIGMAPS, stage.namespace, 'shop.lock');
-      await stage.cluster.client.create<Json>(CONFIGMAPS, lock);
-    };
-    assert.match((await cli('up')).err, /another command has taken over the project/);
-    assert.deepEqual([await running(), await names(CONFIGMAPS)], [['db'], ['shop.lock']]);
-  });
-
   it('acts on the services that are named, in the order of their dependencies', async () => {
     write({ db, web, job, tool: { image: 'tool', profiles: ['tools'] } });
     for (const [line, effect] of [

@@ -5,15 +5,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { KubeObject } from '../../../src/api/object.js';
 import { DEPLOYMENTS, SECRETS, SERVICES } from '../../../src/api/resource.js';
-import { startCluster, type TestCluster } from '../../integration/apiserver/cluster.js';
+import { startWithProjects, type ProjectsCluster } from './projects-cluster.js';
 import { skein } from './terminal.js';
 
 describe('skein up on an API server', function () {
   this.timeout(60_000);
-  let cluster: TestCluster;
+  let cluster: ProjectsCluster;
   let dir: string;
   before(async () => {
-    cluster = await startCluster();
+    cluster = await startWithProjects();
     dir = mkdtempSync(join(tmpdir(), 'skein-up-'));
     const servers = `clusters: [{name: c, cluster: {server: "${cluster.url}"}}]`;
     writeFileSync(
@@ -32,10 +32,9 @@ describe('skein up on an API server', function () {
   const state = (namespace = 'shop') =>
     Promise.all(
       [DEPLOYMENTS, SERVICES, SECRETS].map(async (kind) =>
-        (await cluster.client.list<KubeObject>(kind, { namespace })).items.map(({ metadata, spec }) => [
-          metadata.name,
-          spec,
-        ]),
+        (
+          await cluster.client.list<KubeObject>(kind, { namespace, labelSelector: '!compose.skein.dev/version-of' })
+        ).items.map(({ metadata, spec }) => [metadata.name, spec]),
       ),
     );
 

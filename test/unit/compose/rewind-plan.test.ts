@@ -22,9 +22,19 @@ function chosen(claims: readonly ClaimPoints[], moment: Moment, isNamed = false)
 const until = (atMs: number): Moment => ({ type: 'time', atMs });
 
 describe('the points of a rewind', () => {
-  it('are the last until the time, also of a volume that has been idle', () => {
-    const claims = [claim('db', [point(10), point(20), point(30)]), claim('files', [point(10)])];
-    assert.equal(chosen(claims, until(29)), 'db@20; files@10');
+  it('are of one instant, also if one volume has a later point of its own', () => {
+    for (const cause of ['scheduled', 'manual', 'rewind'] as const) {
+      const claims = [claim('db', [point(10), point(20, cause)]), claim('files', [point(10)])];
+      assert.match(chosen(claims, until(29)), /^db@10; files@10; the point \S+020Z is not of all volumes/);
+      assert.match(chosen(claims, { type: 'point', atMs: 20 }), /^the volume files has no point of/);
+    }
+    const apart = [claim('db', [point(10), point(20, 'manual')]), claim('files', [point(10)], { node: 'b' })];
+    assert.match(chosen(apart, until(29)), /^db@10; files@10;/);
+  });
+
+  it('are the last until the time, also on another machine whose volumes have been idle', () => {
+    const claims = [claim('db', [point(10), point(20), point(30)]), claim('files', [point(10)], { node: 'b' })];
+    assert.match(chosen(claims, until(29)), /^db@20; files@10; the points of db, files are not of one instant/);
     assert.match(chosen(claims, until(9)), /^no point is that old: the oldest is 1970-01-01T00:00:00.010Z/);
   });
 
@@ -56,7 +66,7 @@ describe('the points of a rewind', () => {
   it('are exactly those of the end of a version, or of the last rewind', () => {
     const last = point(20, 'update', versionMark(VERSION.time));
     const db = claim('db', [point(10), last, point(25, 'update'), point(30, 'rewind')]);
-    const moment = { type: 'version', version: VERSION } as const;
+    const moment = { type: 'version', mark: versionMark(VERSION.time) } as const;
     assert.equal(chosen([db, claim('wal', [last])], moment), 'db@20; wal@20');
     assert.match(chosen([db, claim('wal', [point(10)])], moment), /^the volume wal has no point/);
     assert.equal(chosen([db, claim('wal', [point(28, 'rewind')])], { type: 'undo' }), 'db@30');

@@ -50,8 +50,10 @@ function headerValues({ rawHeaders }: ApiRequest): ReadonlyMap<string, readonly 
     const name = rawHeaders[i]?.toLowerCase() ?? '';
     if (!name.startsWith(PREFIX)) continue;
     const known = values.get(name);
-    if (known) known.push(rawHeaders[i + 1] ?? '');
-    else values.set(name, [rawHeaders[i + 1] ?? '']);
+    // Clients send UTF-8, which Node.js passes on as one character for each byte.
+    const value = Buffer.from(rawHeaders[i + 1] ?? '', 'latin1').toString();
+    if (known) known.push(value);
+    else values.set(name, [value]);
   }
   return values;
 }

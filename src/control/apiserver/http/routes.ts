@@ -9,6 +9,7 @@ import type { Target } from './access.js';
 import { dropBody, closeAfterResponse } from './exchange.js';
 import { requestTimeout, streamBody } from './request-body.js';
 import type { ApiRequest, ApiResponse } from './messages.js';
+import type { UserInfo } from '../../../security/authn/user.js';
 
 export type RouteAccess =
   /** No authentication. */
@@ -41,8 +42,8 @@ export interface RouteCall {
   readonly upload: Readable;
   /** A transfer reports the bytes of its response here. Those of its upload are counted for it. */
   readonly advance?: (bytes: number) => void;
-  /** The caller's name; absent on a route that needs no credentials. */
-  readonly userName?: string;
+  /** Absent on a route that needs no credentials. */
+  readonly user?: UserInfo;
   /** Whether the caller is also authorized for this target, or to GET this path. */
   readonly isAllowed: (target: Target | string) => boolean;
 }

@@ -297,12 +297,7 @@ export class ApiServer implements Service {
           ? attributesOf(user, undefined, { pathname: other, method: 'GET' })
           : attributesOf(user, other, asked);
       const isAllowed = (other: Target | string) => authorizer.authorize(attributesFor(other)).decision === 'allow';
-      await runRoute(
-        route,
-        { request, response, url, body: body ?? NO_BODY, userName: user.name, isAllowed },
-        beganMs,
-        clock,
-      );
+      await runRoute(route, { request, response, url, body: body ?? NO_BODY, user, isAllowed }, beganMs, clock);
       return;
     }
     const passedOn = async () => (await aggregation?.forward({ request, user, auditId, url, body }, response)) === true;

@@ -2,6 +2,7 @@
 import type { ClusterRole } from '../../../api/types/rbac-v1.js';
 import { EVENTS, paths, READ, rule, RBAC_GROUP, WRITE, type Rules } from './rule.js';
 import { IMAGES } from '../../../api/registry/names.js';
+import { PROJECTS } from '../../../api/skein/projects.js';
 
 const HEALTH = '/healthz /livez /readyz';
 const REVIEWS: Rules = [
@@ -98,6 +99,7 @@ const BUILT_IN_VIEW: Rules = [
   rule(READ, 'metrics.k8s.io', 'pods nodes'),
   rule(READ, GATEWAY, `gatewayclasses gateways ${ROUTES}`),
   rule(READ, SNAPSHOT, 'volumesnapshots'),
+  rule(READ, PROJECTS.group, PROJECTS.resource),
   rule('list', IMAGES.group, IMAGES.resource),
 ];
 const BUILT_IN_EDIT: Rules = [

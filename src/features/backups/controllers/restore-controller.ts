@@ -42,6 +42,7 @@ import { planReplacement } from './replacement-plan.js';
 import { Replacement } from './replacement.js';
 import { setFinalizer, writeStatus } from './status.js';
 import { isStagedVolume, Successors } from './successors.js';
+import { PROJECTS } from '../../../api/skein/projects.js';
 
 const LOOK_MS = 1_000;
 const RETRY_MS = 20_000;
@@ -93,6 +94,9 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
     try {
       const replaced =
         phase === 'RestoringObjects' && !restore.status?.objectsSince && replacementOf(deps, restore, signal);
+      const isAboutToReplace = phase === undefined ? replaces(restore) : replaced && replaced.canTurnBack;
+      const message = isAboutToReplace && (await operationIn(deps.client, restore.spec.namespace ?? ''));
+      if (message) return await update(deps, restore, { message }).then(() => ({ requeueAfterMs: LOOK_MS }));
       if (phase === undefined) await choose(deps, restore, signal);
       else if (replaced) await replace(deps, restore, replaced, signal);
       else if (phase === 'RestoringObjects') await restoreObjects(deps, restore, signal);
@@ -121,21 +125,31 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
   });
 }
 
+const replaces = ({ metadata }: BackupRestore) => metadata.annotations?.[BACKUP_ANNOTATION.replace] === 'true';
+
+/** Says what the restore waits for. A project's operation would start what the restore stops, or rewind its volumes. */
+async function operationIn(client: BackupControllerDeps['client'], namespace: string): Promise<string | undefined> {
+  const projects = await client.list(PROJECTS, { namespace }).catch((error: unknown) => {
+    if (!isNotFound(error)) throw error;
+  });
+  const busy = projects?.items.find(({ status }) => status?.phase === 'Busy');
+  return busy && `waiting for skein ${busy.status?.operation?.command} of the project ${busy.metadata.name}`;
+}
+
 async function choose(deps: BackupControllerDeps, restore: Stored<BackupRestore>, signal: AbortSignal): Promise<void> {
   const { client, actions } = deps;
   const { spec } = restore;
   const { namespace, claim, toNamespace = namespace, toClaim = claim } = spec;
   if (namespace === undefined)
     throw new BackupError('spec.namespace is required: `skein restore` restores a whole cluster');
-  const replaces = restore.metadata.annotations?.[BACKUP_ANNOTATION.replace] === 'true';
-  if (replaces && (toNamespace !== namespace || toClaim !== claim))
+  if (replaces(restore) && (toNamespace !== namespace || toClaim !== claim))
     throw new BackupError('a restore that replaces data cannot give it another name');
-  if (!replaces && toClaim !== undefined && (await find(client, PERSISTENTVOLUMECLAIMS, toNamespace, toClaim)))
+  if (!replaces(restore) && toClaim !== undefined && (await find(client, PERSISTENTVOLUMECLAIMS, toNamespace, toClaim)))
     throw new BackupError(`the claim ${toNamespace}/${toClaim} exists: add --replace, or restore under another name`);
   const target = await actions.open(spec.target, signal);
   const { id, passedOver, manifest, backup } = await chooseBackup(target, actions.clusterId, spec);
   const status = { phase: 'RestoringObjects', backup: id, message: restoringText(id), warnings: passedOver } as const;
-  if (!replaces) return update(deps, restore, status);
+  if (!replaces(restore)) return update(deps, restore, status);
   // Only the user can weigh older data against doubtful data.
   const doubts = [...passedOver, ...problemsOf(manifest, spec).map(restoreWarning)];
   if (spec.backup === undefined && doubts.length > 0) {

@@ -33,7 +33,7 @@ export interface Commands {
   readonly run: Run | undefined;
   /** Counts the commands that have ended, so that what they change can be read again. */
   readonly ended: number;
-  readonly begin: (action: Action, project: string, toMs?: number) => Promise<void>;
+  readonly begin: (action: Action, project: string, to?: number) => Promise<void>;
   readonly dismiss: () => void;
 }
 
@@ -44,18 +44,19 @@ export function useCommands(namespace: string): Commands {
   const { api, dialogue } = useApp();
   const [run, setRun] = useState<Run>();
   const [ended, setEnded] = useState(0);
-  async function begin(action: Action, project: string, toMs?: number): Promise<void> {
+  async function begin(action: Action, project: string, to?: number): Promise<void> {
     const [label, effect] = ACTIONS[action];
-    const request = { namespace, project, command: action, toMs };
+    const request = { namespace, project, command: action, to };
     let output = '';
     const show = (state: Run['state'], more = '') => setRun({ action, state, output: (output += more) });
     try {
       show('checking');
-      const plan = (await askCommand(api, request)).map(textOf).join('');
+      const planned = await askCommand(api, request);
+      const [plan, after] = [planned.map(textOf).join(''), planned.find((one) => one.type === 'plan')?.after];
       setRun(undefined);
       if (!(await dialogue.ask(`${label} ${project}?`, [effect], label, plan))) return;
       show('running');
-      const ok = await runCommand(api, { ...request, isDryRun: false }, (one) => show('running', textOf(one)));
+      const ok = await runCommand(api, { ...request, after, isDryRun: false }, (one) => show('running', textOf(one)));
       show(ok ? 'done' : 'failed');
     } catch (error) {
       show('failed', error instanceof Error ? error.message : String(error));

@@ -32,24 +32,32 @@ const When = ({ at }: { readonly at: string }): JSX.Element => (
 );
 
 function Version({ version, of, commands }: Props & { readonly version: VersionSummary }): JSX.Element {
-  const { time, isDeployed, hasData, services } = version;
+  const { number, time, outcome, author, failure, isDeployed, hasData, services } = version;
   return (
     <li class="card report">
       <div class="bar">
         <When at={time} />
-        {isDeployed ? <State tone="good">deployed</State> : undefined}
+        <span>
+          Version {number}
+          {author ? ` by ${author}` : ''}
+        </span>
+        {outcome !== 'Deployed' ? (
+          <State tone="bad">{outcome === 'Undone' ? 'failed, taken back' : 'failed'}</State>
+        ) : undefined}
+        {outcome === 'Deployed' && isDeployed ? <State tone="good">deployed</State> : undefined}
         {hasData ? (
           <button
             type="button"
             class="end"
             disabled={isBusy(commands.run)}
-            onClick={() => void commands.begin('rollbackData', of.name)}
+            onClick={() => void commands.begin('rollbackData', of.name, number)}
           >
             Roll back with data
           </button>
         ) : undefined}
       </div>
       <Facts of={services.map((one) => [one.name, one.images.map(shortened).join(', ')])} />
+      {failure ? <pre class="output">{failure}</pre> : undefined}
     </li>
   );
 }
@@ -106,8 +114,8 @@ export function ProjectVersions(props: Props): JSX.Element {
         </p>
       ))}
       <p class="quiet">
-        The last two successful deployments are kept, and the points of the last day. Each action shows what it changes
-        before it begins.
+        The last ten deployments are kept, and the points of the last day. Each action shows what it changes before it
+        begins.
       </p>
     </>
   );

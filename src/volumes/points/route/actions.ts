@@ -29,7 +29,7 @@ type Placed = Located & { readonly place: Place };
 const LIST_MS = 15_000;
 const version = matching(/^[a-z0-9]{0,12}$/);
 const time = z.int().check(z.positive());
-const target = z.object({ claim: text, uid: text, toMs: time });
+const target = z.object({ claim: text, uid: text, toMs: time, isCopy: z.optional(z.boolean()) });
 
 export const tooMany = (): ApiError =>
   new ApiError(429, 'TooManyRequests', 'too many requests about volumes are running');
@@ -155,17 +155,21 @@ async function changed(scope: Scope, body: Buffer) {
 }
 
 async function rewind(scope: Scope, body: Buffer) {
-  const { targets, atMs, version: mark } = parsed(body, { targets: z.array(target), atMs: time, version });
+  const fields = { targets: z.array(target), atMs: time, version, isReturn: z.optional(z.boolean()) };
+  const { targets, atMs, version: mark, isReturn } = parsed(body, fields);
   if (new Set(targets.map(({ claim }) => claim)).size < targets.length) throw badRequest('a claim is named twice');
   // A point of the future would never expire.
   if (atMs > scope.clock.nowMs() + 3_600_000) throw badRequest('the time of the rewind is in the future');
   const all = await locate(scope);
-  const wanted = targets.map(({ claim, uid, toMs }) => ({ ...named(all, claim, uid), toMs }));
+  const wanted = targets.map(({ claim, uid, ...rest }) => ({ ...named(all, claim, uid), ...rest }));
   return onEachNode(wanted, (node) => {
+    // The writer may come back with the rewound data.
+    if (isReturn && wanted.some(({ place, isCopy }) => place.node === node && place.isCopy && !isCopy))
+      return Promise.reject(new Error('the machine that was rewinding it is lost'));
     const own = wanted
       .filter(({ place }) => place.node === node)
       .map(({ place, toMs }) => ({ volume: place.volume, toMs, orCopy: place.isCopy }));
-    return scope.calls.call(node, 'points.rewind', { targets: own, atMs, version: mark });
+    return scope.calls.call(node, 'points.rewind', { targets: own, atMs, version: mark, isReturn });
   });
 }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { backupId, backupsIn, manifestTags, partTags, type Manifest } from '../../../../../src/api/backups/catalog.js';
 import type { StoredObject } from '../../../../../src/api/backups/contents.js';
-import { BackupError, BACKUPRESTORES } from '../../../../../src/api/backups/resources.js';
+import { BACKUP_ANNOTATION, BackupError, BACKUPRESTORES } from '../../../../../src/api/backups/resources.js';
 import {
   NAMESPACES,
   NODES,
@@ -10,6 +10,7 @@ import {
   SERVICEACCOUNTS,
   STORAGECLASSES,
 } from '../../../../../src/api/resource.js';
+import { PROJECTS } from '../../../../../src/api/skein/projects.js';
 import { ANNOTATION, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
 import type { BackupActions, OpenTarget } from '../../../../../src/features/backups/controllers/actions.js';
 import { backupControllers } from '../../../../../src/features/backups/controllers/controllers.js';
@@ -52,6 +53,7 @@ const objects = CLAIMS.flatMap((name) => {
 describe('a restore', () => {
   let h: Harness;
   let loads: string[];
+  let annotations: Record<string, string>;
   const bind = (name: string) =>
     h.client.patch(PERSISTENTVOLUMECLAIMS, 'ns', name, 'merge', {
       metadata: { annotations: BOUND },
@@ -67,7 +69,7 @@ describe('a restore', () => {
       loadVolume: ({ file }) => (loads.push(file), load(file)),
     };
     const spec = { target: { url: 's3:host/bucket', secretName: 's' }, namespace: 'ns' };
-    h.client.seed(BACKUPRESTORES, { metadata: { name: 'r' }, spec });
+    h.client.seed(BACKUPRESTORES, { metadata: { name: 'r', annotations }, spec });
     await h.run(
       backupControllers(h, { clusterId: 'own', open: () => Promise.resolve(target) } as unknown as BackupActions),
     );
@@ -76,12 +78,24 @@ describe('a restore', () => {
   }
 
   beforeEach(() => {
-    [h, loads] = [harness(), []];
+    [h, loads, annotations] = [harness(), [], {}];
     h.client.seed(NAMESPACES, { metadata: { name: 'ns' } });
     h.client.seed(STORAGECLASSES, { metadata: { name: 'c' }, provisioner: SKEIN_DRIVER });
     h.client.seed(NODES, { metadata: { name: 'a' }, status: { conditions: [{ type: 'Ready', status: 'True' }] } });
   });
   afterEach(() => h.stop());
+
+  it('replaces nothing while an operation runs on a project of the namespace', async () => {
+    annotations = { [BACKUP_ANNOTATION.replace]: 'true' };
+    const operation = { id: 'a', command: 'rewind', user: 'ann', startedAt: '' } as const;
+    const project = { metadata: { namespace: 'ns', name: 'shop' }, spec: { name: 'shop' } };
+    h.client.seed(PROJECTS, { ...project, status: { phase: 'Busy', operation } });
+    const { phase, message } = await restore(() => Promise.resolve(undefined));
+    assert.deepEqual([phase, message, loads], [undefined, 'waiting for skein rewind of the project shop', []]);
+    await h.client.updateStatus(PROJECTS, { ...project, status: { phase: 'Ready' } });
+    await h.clock.advance(5_000);
+    assert.notEqual(h.client.all(BACKUPRESTORES)[0]?.status?.phase, undefined);
+  });
 
   for (const own of [undefined, [{ name: 'own' }]]) {
     it(`${own ? 'leaves a configured' : 'gives its settings to a blank'} default ServiceAccount`, async () => {

@@ -1,0 +1,146 @@
+/**
+ * A Compose project as an object, and the operations that one controller carries out on it (ADR 85). Clients plan an
+ * operation, submit it to any peer, and follow it. Only peers write these objects. Pure.
+ */
+import type { KubeObject } from '../object.js';
+import type { ResourceRef } from '../resource.js';
+
+export const PROJECTS: ResourceRef<Project> = Object.freeze({
+  group: 'compose.skein.dev',
+  version: 'v1',
+  resource: 'projects',
+  kind: 'Project',
+  namespaced: true,
+});
+
+export const OPERATIONS = ['up', 'rollback', 'rewind', 'stop', 'start', 'restart', 'run', 'down'] as const;
+export type OperationName = (typeof OPERATIONS)[number];
+export type Outcome = 'Succeeded' | 'Failed' | 'Cancelled';
+
+export interface ProjectOperation {
+  readonly id: string;
+  readonly command: OperationName;
+  readonly user: string;
+  readonly startedAt: string;
+  /** The digest of a commit's files and variables, by which a Git runner knows its own deployment. */
+  readonly inputs?: string | undefined;
+  /** With `force`, it does not wait for anything, and takes nothing back. */
+  readonly cancel?: { readonly user: string; readonly force: boolean } | undefined;
+  /** Absent while it runs. */
+  readonly outcome?: Outcome | undefined;
+}
+
+export interface Project extends KubeObject {
+  /** The name as it is written in the files. */
+  readonly spec: { readonly name: string };
+  readonly status?: {
+    readonly phase?: 'Busy' | 'Ready' | 'Failed' | 'Removed';
+    /** The number of the last version that worked. */
+    readonly version?: number | undefined;
+    /** The one that runs, or the last. */
+    readonly operation?: ProjectOperation;
+    readonly conditions?: readonly { readonly lastTransitionTime: string }[];
+  };
+}
+
+/** The status while the operation runs, or after it. */
+export function statusWith(
+  before: Project['status'],
+  operation: ProjectOperation,
+  time: string,
+  {
+    version = before?.version,
+    isRemoved = false,
+  }: { version?: number | undefined; isRemoved?: boolean | undefined } = {},
+): NonNullable<Project['status']> {
+  const { outcome, command } = operation;
+  const phase = !outcome ? 'Busy' : outcome !== 'Succeeded' ? 'Failed' : isRemoved ? 'Removed' : 'Ready';
+  const ready = { type: 'Ready', status: phase === 'Ready' ? 'True' : 'False', lastTransitionTime: time };
+  const conditions = [{ ...ready, reason: outcome ?? 'Running', message: `skein ${command} by ${operation.user}` }];
+  return { phase, version: isRemoved ? undefined : version, operation, conditions };
+}
+
+/** `POST PROJECTS_PATH/NAMESPACE/PROJECT/CALL` with JSON. The dashboard has further calls there. */
+export const PROJECTS_PATH = '/skein/v1/projects';
+export const OPERATION_CALLS = ['state', 'submit', 'follow', 'cancel'] as const;
+export type OperationCall = (typeof OPERATION_CALLS)[number];
+
+export const MAX_OPERATION_BYTES = 32 * 2 ** 20;
+
+/** The answer to `state` and `cancel`. */
+export interface ProjectState {
+  readonly operation?: ProjectOperation | undefined;
+}
+
+export interface Submission extends Pick<ProjectOperation, 'id' | 'command' | 'inputs'> {
+  /** The id of the last operation when the plan was made, or empty. After another one, the plan is refused. */
+  readonly after: string;
+  /** It replaces data, which needs a majority. */
+  readonly replacesData: boolean;
+  /** What the engine is to do. */
+  readonly order: unknown;
+}
+
+export interface OutputLine {
+  readonly type: 'progress' | 'warning' | 'failure';
+  readonly text: string;
+}
+
+/** The answer to `follow`, which waits a while for lines from the number `from` on. */
+export interface Followed {
+  readonly lines: readonly OutputLine[];
+  readonly next: number;
+  readonly outcome?: Outcome | undefined;
+  /** It waits for a majority of the peers, or no controller has taken it up. */
+  readonly isStalled?: boolean;
+  /** Warnings that ended it, about which the client wanted to decide. */
+  readonly unaccepted?: unknown;
+}
+
+const column = (name: string, jsonPath: string, type = 'string') => ({ name, type, jsonPath });
+
+/** A cluster has it once it has a project. */
+export const PROJECT_DEFINITION = {
+  apiVersion: 'apiextensions.k8s.io/v1',
+  kind: 'CustomResourceDefinition',
+  metadata: { name: `${PROJECTS.resource}.${PROJECTS.group}` },
+  spec: {
+    group: PROJECTS.group,
+    scope: 'Namespaced' as const,
+    names: { plural: PROJECTS.resource, singular: 'project', kind: PROJECTS.kind, listKind: 'ProjectList' },
+    versions: [
+      {
+        name: PROJECTS.version,
+        served: true,
+        storage: true,
+        subresources: { status: {} },
+        additionalPrinterColumns: [
+          column('Status', '.status.phase'),
+          column('Version', '.status.version', 'integer'),
+          column('Operation', '.status.operation.command'),
+          column('By', '.status.operation.user'),
+          column('Age', '.metadata.creationTimestamp', 'date'),
+        ],
+        schema: {
+          openAPIV3Schema: {
+            type: 'object',
+            description: 'A Compose project. skein writes it; its commands change the project.',
+            properties: {
+              spec: {
+                type: 'object',
+                description: 'Which project it is.',
+                properties: { name: { type: 'string', description: 'The name as it is written in the files.' } },
+              },
+              status: {
+                type: 'object',
+                description:
+                  'The last version that worked, and the running or last operation. The condition Ready holds if that has succeeded.',
+                'x-kubernetes-preserve-unknown-fields': true,
+              },
+            },
+          },
+        },
+      },
+    ],
+  },
+};

@@ -1,0 +1,37 @@
+/**
+ * The controller's side of an operation. Every step can be repeated, so another peer goes on from the progress that
+ * was stored last. The order is a user's, and the session has only that user's rights.
+ */
+import type { Warning } from '../../warnings.js';
+import { DeployError } from '../environment.js';
+import { execute } from '../execute.js';
+import { forgetRecords } from '../record-secrets.js';
+import type { OperationSession } from '../session.js';
+import { update } from '../update.js';
+import type { Order } from './order.js';
+import { rewindData } from './rewinding.js';
+
+/** The client decides about these warnings, and submits the operation again if it accepts them. */
+export class Unaccepted extends DeployError {
+  constructor(readonly risks: readonly Warning[]) {
+    super('stopped because of a new warning');
+  }
+}
+
+const ask = (risks: readonly Warning[]) =>
+  risks.length > 0 ? Promise.reject(new Unaccepted(risks)) : Promise.resolve();
+
+/** Throws unless it succeeds. */
+export async function perform(base: Omit<OperationSession, 'timeoutMs'>, order: Order): Promise<void> {
+  const { work, timeoutMs, warnings } = order;
+  const session = {
+    ...base,
+    timeoutMs,
+    accepts: warnings === 'accepted',
+    ...(warnings === 'asked' && { approve: ask }),
+  };
+  if (work.type === 'deploy') return update(session, work);
+  if (work.type === 'rewind') return rewindData(session, work);
+  for (const plan of work.plans) await execute(session, plan, work.observed);
+  if (work.removes) await forgetRecords(session.client);
+}

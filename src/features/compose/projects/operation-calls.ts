@@ -1,0 +1,216 @@
+/** The calls by which a client submits, follows and cancels an operation. The caller has been authorized. */
+import type { Clock } from '../../../base/clock.js';
+import { isRecord } from '../../../base/is-record.js';
+import { poll } from '../../../base/poll.js';
+import { rfc3339 } from '../../../base/rfc3339.js';
+import { sameJson } from '../../../base/same-json.js';
+import { ApiError, badRequest, isAlreadyExists, isConflict, isNotFound } from '../../../api/errors.js';
+import type { Stored } from '../../../api/object.js';
+import { interruptedRewindOf } from '../../../api/previous-release.js';
+import { CONFIGMAPS, CUSTOMRESOURCEDEFINITIONS, NAMESPACES, SECRETS } from '../../../api/resource.js';
+import {
+  OPERATIONS,
+  PROJECT_DEFINITION,
+  PROJECTS,
+  statusWith,
+  type Followed,
+  type OperationCall,
+  type Project,
+  type ProjectState,
+  type Submission,
+} from '../../../api/skein/projects.js';
+import type { Secret } from '../../../api/types/core-v1.js';
+import type { Client } from '../../../client/client.js';
+import { objectName } from '../../../compose/translate/names.js';
+import type { UserInfo } from '../../../security/authn/user.js';
+import {
+  operationOf,
+  orderSecrets,
+  readRecord,
+  RECORD_NAMESPACE,
+  recordSecret,
+  unlessMissing,
+  type StoredRecord,
+} from './operation-record.js';
+import { impersonating } from './own-api.js';
+
+export interface Caller {
+  readonly client: Client;
+  readonly clock: Clock;
+  readonly hasMajority: () => boolean;
+  readonly namespace: string;
+  /** As it is written in the files. */
+  readonly project: string;
+  readonly user: UserInfo;
+}
+
+type Body = Readonly<Record<string, unknown>>;
+
+export const MAX_OPERATIONS_PER_NAMESPACE = 4;
+/** How long `follow` waits for news. */
+const FOLLOW_MS = 10_000;
+/** How long a new definition may take to be served, and a write may keep losing to others. */
+const SETTLE_MS = 10_000;
+const RETRY_MS = 25;
+
+const find = ({ client, namespace, project }: Caller) =>
+  client.get(PROJECTS, namespace, objectName(project)).catch(unlessMissing);
+
+function idIn({ id }: Body): string {
+  if (typeof id === 'string' && /^[a-z0-9]{16}$/.test(id)) return id;
+  throw badRequest('the id of the operation is missing or malformed');
+}
+
+async function state(caller: Caller): Promise<ProjectState> {
+  const project = await find(caller);
+  return { operation: project && (await operationOf(caller.client, project)) };
+}
+
+async function ensureProject(caller: Caller): Promise<Stored<Project>> {
+  const { client, clock, namespace, project } = caller;
+  const wanted = { metadata: { namespace, name: objectName(project) }, spec: { name: project } };
+  return poll(clock, RETRY_MS, SETTLE_MS, async (isLate) => {
+    try {
+      return (await find(caller)) ?? (await client.create(PROJECTS, wanted));
+    } catch (error) {
+      if (isLate() || !(isNotFound(error) || isAlreadyExists(error))) throw error;
+      await client.get(NAMESPACES, '', namespace);
+      await client.create(CUSTOMRESOURCEDEFINITIONS, PROJECT_DEFINITION).catch(unlessExists);
+      return undefined;
+    }
+  });
+}
+
+const unlessExists = (error: unknown): undefined => {
+  if (!isAlreadyExists(error)) throw error;
+  return undefined;
+};
+
+async function checkRoom(caller: Caller, { command, replacesData }: Submission): Promise<void> {
+  const { client, namespace, project } = caller;
+  if (replacesData && !caller.hasMajority())
+    throw new ApiError(409, 'Conflict', 'data is replaced only with a majority of the peers; nothing was changed');
+  const { items } = await client.list(PROJECTS, { namespace });
+  const others = items.filter(
+    ({ metadata, status }) => status?.phase === 'Busy' && metadata.name !== objectName(project),
+  );
+  if (others.length >= MAX_OPERATIONS_PER_NAMESPACE)
+    throw new ApiError(429, 'TooManyRequests', `${others.length} projects of this namespace are busy already`);
+  const { name, advice } = interruptedRewindOf(objectName(project), namespace);
+  if (command !== 'stop' && command !== 'down' && (await client.get(CONFIGMAPS, namespace, name).catch(unlessMissing)))
+    throw new ApiError(409, 'Conflict', advice);
+}
+
+/** The record is written first, and counts once the Project points to it. A repeated call changes nothing. */
+async function submit(caller: Caller, body: Body): Promise<{ isAccepted: boolean }> {
+  const { client, clock, user } = caller;
+  const id = idIn(body);
+  const { command, after, inputs, replacesData, order } = body as unknown as Submission;
+  const isValid = OPERATIONS.includes(command) && typeof after === 'string' && isRecord(order);
+  if (!isValid || typeof (inputs ?? '') !== 'string' || (inputs?.length ?? 0) > 128)
+    throw badRequest('the operation is malformed');
+  impersonating(user);
+  let isStored = false;
+  return poll(clock, RETRY_MS, SETTLE_MS, async (isLate) => {
+    const project = await ensureProject(caller);
+    const last = await operationOf(client, project);
+    if (last?.id === id || (await readRecord(client, project, id))?.record.runs) return { isAccepted: true };
+    if ((last?.id ?? '') !== after || (last && !last.outcome)) return { isAccepted: false };
+    if (!isStored) {
+      await checkRoom(caller, body as unknown as Submission);
+      const parts = await orderSecrets(id, order);
+      const needsMajority = replacesData || caller.hasMajority();
+      const start = { runs: 0, progress: {}, dropped: 0, log: [] };
+      const record = { project: project.metadata.uid, user, needsMajority, parts: parts.length, ...start };
+      await storeRecord(caller, project, id, [recordSecret(id, record), ...parts]);
+      isStored = true;
+    }
+    const operation = { id, command, inputs, user: user.name, startedAt: rfc3339(clock.nowMs()) };
+    try {
+      await client.updateStatus(PROJECTS, {
+        ...project,
+        status: statusWith(project.status, operation, operation.startedAt),
+      });
+      return { isAccepted: true };
+    } catch (error) {
+      if (!isConflict(error) || isLate()) throw error;
+      return undefined;
+    }
+  });
+}
+
+/** An id that is taken must be this caller's own, or the caller would start an order with another's rights. */
+async function storeRecord({ client, user }: Caller, project: Stored<Project>, id: string, secrets: readonly Secret[]) {
+  const [first, ...parts] = secrets;
+  const isNew = first && (await client.create(SECRETS, first).catch(unlessExists));
+  if (!isNew && !sameJson((await readRecord(client, project, id))?.record.user, user))
+    throw badRequest('the id of the operation is taken');
+  for (const part of parts) await client.create(SECRETS, part).catch(unlessExists);
+}
+
+async function untilChanged({ client, clock }: Caller, { secret: { metadata } }: StoredRecord): Promise<void> {
+  const end = new AbortController();
+  const cancel = clock.timer(FOLLOW_MS, () => end.abort());
+  const { name, resourceVersion } = metadata;
+  const selection = { namespace: RECORD_NAMESPACE, fieldSelector: `metadata.name=${name}`, signal: end.signal };
+  try {
+    // The first event has the present version.
+    for await (const event of client.watch(SECRETS, selection))
+      if (event.type !== 'BOOKMARK' && event.object.metadata.resourceVersion !== resourceVersion) return;
+  } finally {
+    cancel();
+    end.abort();
+  }
+}
+
+/** `since` is the version of the record for whose change it has waited. */
+async function follow(caller: Caller, body: Body, since?: string): Promise<Followed> {
+  const id = idIn(body);
+  const from = Number(body['from']) || 0;
+  const project = await find(caller);
+  const stored = project && (await readRecord(caller.client, project, id));
+  const operation = project?.status?.operation?.id === id ? project.status.operation : undefined;
+  if (!stored) {
+    const lines = operation?.outcome
+      ? []
+      : [{ type: 'failure', text: 'the end of the operation is not known' } as const];
+    return { lines, next: from, outcome: operation?.outcome ?? 'Failed' };
+  }
+  const { dropped, log, needsMajority, runs, unaccepted } = stored.record;
+  const outcome = stored.record.outcome ?? operation?.outcome;
+  const lines = log.slice(Math.max(0, from - dropped));
+  if (since === undefined && lines.length === 0 && !outcome)
+    return untilChanged(caller, stored).then(() => follow(caller, body, stored.secret.metadata.resourceVersion));
+  return {
+    lines,
+    next: dropped + log.length,
+    outcome,
+    unaccepted,
+    isStalled:
+      (needsMajority && !caller.hasMajority()) || (runs === 0 && stored.secret.metadata.resourceVersion === since),
+  };
+}
+
+async function cancel(caller: Caller, body: Body): Promise<ProjectState> {
+  const { client, namespace, project, user } = caller;
+  const path = '/status/operation';
+  const patch = [
+    { op: 'test', path: `${path}/id`, value: idIn(body) },
+    { op: 'add', path: `${path}/cancel`, value: { user: user.name, force: body['force'] === true } },
+  ];
+  const { operation } = await state(caller);
+  if (operation && operation.id === body['id'] && !operation.outcome)
+    await client.patch(PROJECTS, namespace, objectName(project), 'json', patch, { subresource: 'status' });
+  return { operation };
+}
+
+export function answer(caller: Caller, call: OperationCall, bytes: Buffer): Promise<unknown> {
+  let body: unknown;
+  try {
+    body = JSON.parse(bytes.toString() || '{}');
+  } catch (error) {
+    throw badRequest('the body is not JSON', error);
+  }
+  if (!isRecord(body)) throw badRequest('the body is no object');
+  return { state, submit, follow, cancel }[call](caller, body);
+}
