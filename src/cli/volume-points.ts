@@ -2,8 +2,8 @@
 import { Option, type Command } from 'commander';
 import { CAUSE_TEXTS, pointText, type ClaimPoints, type DataOutcome } from '../api/storage/points.js';
 import { bytesText } from '../base/bytes-text.js';
-import { instantWarnings } from '../compose/deploy/rewind-plan.js';
-import { claimsIn, readPoints } from '../compose/deploy/rewind.js';
+import { instantWarnings } from '../compose/deploy/plans/rewind-plan.js';
+import { claimsIn, readPoints } from '../compose/deploy/commands/rewind.js';
 import type { Session } from '../compose/deploy/session.js';
 import { NoProjectError } from '../compose/problems.js';
 import { addProjectOptions } from './compose/project-flags.js';

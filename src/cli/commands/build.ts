@@ -1,6 +1,6 @@
 /** `skein build`: builds the images of a Compose project, and pushes them to the cluster's registry. */
 import type { Command } from 'commander';
-import { observe } from '../../compose/deploy/observe.js';
+import { observe } from '../../compose/deploy/observation/observe.js';
 import { addBuildOptions, type BuildFlags } from '../compose/build-flags.js';
 import { openProject } from '../compose/operations/deployed.js';
 import { addProjectOptions, type ProjectFlags } from '../compose/project-flags.js';

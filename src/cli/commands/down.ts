@@ -1,6 +1,6 @@
 /** `skein down`: deletes what `skein up` created. The namespace stays, since others may have put things into it. */
 import type { Command } from 'commander';
-import { down } from '../../compose/deploy/lifecycle.js';
+import { down } from '../../compose/deploy/commands/lifecycle.js';
 import { acceptOption, addProjectOptions, stopTimeOption } from '../compose/project-flags.js';
 import { lifecycleAction } from '../compose/session.js';
 import { addConnectionOptions } from '../connection.js';

@@ -1,6 +1,6 @@
 /** `skein pull`: fetches the images of a Compose project for the next `skein up`. */
 import type { Command } from 'commander';
-import { pull } from '../../compose/deploy/up.js';
+import { pull } from '../../compose/deploy/commands/up.js';
 import { addProjectOptions, ignoreFlags } from '../compose/project-flags.js';
 import { projectWith } from '../compose/project.js';
 import { openSession, sourceOf, type SessionFlags } from '../compose/session.js';

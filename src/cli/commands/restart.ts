@@ -1,6 +1,6 @@
 /** `skein restart`: replaces the pods of Compose services as an update would. */
 import type { Command } from 'commander';
-import { restart } from '../../compose/deploy/lifecycle.js';
+import { restart } from '../../compose/deploy/commands/lifecycle.js';
 import { acceptOption, addProjectOptions, stopTimeOption } from '../compose/project-flags.js';
 import { lifecycleAction } from '../compose/session.js';
 import { addConnectionOptions } from '../connection.js';

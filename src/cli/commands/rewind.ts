@@ -2,8 +2,8 @@
 import { Option, type Command } from 'commander';
 import { parseDuration } from '../../api/duration.js';
 import { dns1123Label } from '../../api/names.js';
-import { rewindCopy } from '../../compose/deploy/rewind-copy.js';
-import { rewind, type Wish } from '../../compose/deploy/rewind.js';
+import { rewindCopy } from '../../compose/deploy/commands/rewind-copy.js';
+import { rewind, type Wish } from '../../compose/deploy/commands/rewind.js';
 import { addProjectOptions } from '../compose/project-flags.js';
 import type { SessionFlags } from '../compose/session.js';
 import { addConnectionOptions } from '../connection.js';

@@ -1,6 +1,6 @@
 /** `skein rollback`: returns a Compose project to its previous successful deployment, with `--data` also its data. */
 import type { Command } from 'commander';
-import { rollback, type RollbackRequest } from '../../compose/deploy/rollback.js';
+import { rollback, type RollbackRequest } from '../../compose/deploy/commands/rollback.js';
 import { acceptOption, addProjectOptions, repeated } from '../compose/project-flags.js';
 import { openSession, type SessionFlags } from '../compose/session.js';
 import { addConnectionOptions } from '../connection.js';

@@ -9,8 +9,8 @@ import { objectName } from '../../compose/translate/names.js';
 import type { Stored } from '../../api/object.js';
 import type { DeployedProject } from '../compose/operations/deployed.js';
 import { OneOffSession } from '../compose/operations/one-off-session.js';
-import { setUp, type Setup } from '../../compose/deploy/one-off-setup.js';
-import { oneOffObjects, oneOffPod, withOverrides } from '../../compose/deploy/one-off.js';
+import { setUp, type Setup } from '../../compose/deploy/commands/one-off-setup.js';
+import { oneOffObjects, oneOffPod, withOverrides } from '../../compose/deploy/commands/one-off.js';
 import {
   acceptOption,
   addProjectOptions,

@@ -1,6 +1,6 @@
 /** `skein start`: undoes `skein stop`. */
 import type { Command } from 'commander';
-import { start } from '../../compose/deploy/lifecycle.js';
+import { start } from '../../compose/deploy/commands/lifecycle.js';
 import { addProjectOptions } from '../compose/project-flags.js';
 import { lifecycleAction } from '../compose/session.js';
 import { addConnectionOptions } from '../connection.js';

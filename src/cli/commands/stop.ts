@@ -1,6 +1,6 @@
 /** `skein stop`: ends the pods of Compose services, and keeps everything else. */
 import type { Command } from 'commander';
-import { stop } from '../../compose/deploy/lifecycle.js';
+import { stop } from '../../compose/deploy/commands/lifecycle.js';
 import { acceptOption, addProjectOptions, stopTimeOption } from '../compose/project-flags.js';
 import { lifecycleAction } from '../compose/session.js';
 import { addConnectionOptions } from '../connection.js';

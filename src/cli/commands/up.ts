@@ -1,11 +1,11 @@
 /** `skein up`: deploys a Compose project, or brings a deployed one up to date. */
 import { Option, type Command } from 'commander';
-import { announce } from '../../compose/deploy/acceptance.js';
+import { announce } from '../../compose/deploy/commands/acceptance.js';
 import { ReportedError } from '../../compose/deploy/environment.js';
-import { chosenExposure, missingLabels, type ExposureFlags } from '../../compose/deploy/exposure.js';
+import { chosenExposure, missingLabels, type ExposureFlags } from '../../compose/deploy/observation/exposure.js';
 import { namespaceObject } from '../../compose/deploy/project-client.js';
-import { partOf } from '../../compose/deploy/resolve.js';
-import { neededIn, up, type UpRequest } from '../../compose/deploy/up.js';
+import { partOf } from '../../compose/deploy/images/resolve.js';
+import { neededIn, up, type UpRequest } from '../../compose/deploy/commands/up.js';
 import type { Project } from '../../compose/read/project.js';
 import { child, withEntries, withFields, without } from '../../compose/read/tree.js';
 import { DEFAULT_STORAGE_CLASS } from '../../compose/translate/claims.js';

@@ -1,8 +1,8 @@
 /** Connects a command line to the deployment engine. */
-import { chosenExposure, type ExposureFlags } from '../../compose/deploy/exposure.js';
+import { chosenExposure, type ExposureFlags } from '../../compose/deploy/observation/exposure.js';
 import type { Session } from '../../compose/deploy/session.js';
-import type { LifecycleRequest } from '../../compose/deploy/lifecycle.js';
-import type { Source } from '../../compose/deploy/resolve.js';
+import type { LifecycleRequest } from '../../compose/deploy/commands/lifecycle.js';
+import type { Source } from '../../compose/deploy/images/resolve.js';
 import type { Project } from '../../compose/read/project.js';
 import { translate, type TranslateOptions } from '../../compose/translate/translate.js';
 import type { CliContext } from '../context.js';

@@ -2,7 +2,7 @@
 import type { VersionSummary } from '../../api/skein/project-commands.js';
 import { shortCommit } from '../../api/skein/git-sources.js';
 import { printable } from '../../base/printable.js';
-import { historyOf } from '../../compose/deploy/history.js';
+import { historyOf } from '../../compose/deploy/versions/history.js';
 import type { CliContext } from '../context.js';
 import { columns } from '../printers/columns.js';
 import { jsonText } from '../printers/documents.js';

@@ -16,7 +16,7 @@ import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL } from '../translate/name
 import { poll } from '../../base/poll.js';
 import { printable } from '../../base/printable.js';
 import { DeployError } from './environment.js';
-import { copyImages } from './image-copies.js';
+import { copyImages } from './images/image-copies.js';
 import { MAX_OPERATION_BYTES, PROJECTS_PATH, type OperationCall } from '../../api/skein/projects.js';
 
 const FIELD_MANAGER = 'skein-up';

@@ -15,11 +15,11 @@ import {
 } from '../../api/skein/git-sources.js';
 import { systemRandom } from '../../base/random.js';
 import { DeployError, PullError, ReportedError } from '../../compose/deploy/environment.js';
-import { observe } from '../../compose/deploy/observe.js';
+import { observe } from '../../compose/deploy/observation/observe.js';
 import { isWorkload, ProjectClient } from '../../compose/deploy/project-client.js';
-import type { Source } from '../../compose/deploy/resolve.js';
+import type { Source } from '../../compose/deploy/images/resolve.js';
 import type { Session } from '../../compose/deploy/session.js';
-import { up } from '../../compose/deploy/up.js';
+import { up } from '../../compose/deploy/commands/up.js';
 import { ComposeError } from '../../compose/problems.js';
 import { translate } from '../../compose/translate/translate.js';
 import { byHash, linesOf, type Warning } from '../../compose/warnings.js';

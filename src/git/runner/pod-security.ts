@@ -16,9 +16,9 @@ import {
   type MachineAccess,
 } from '../../api/skein/machine-access.js';
 import type { Service } from '../../api/types/core-v1.js';
-import { containersOf, serviceOf, templateOf } from '../../compose/deploy/changes.js';
+import { containersOf, serviceOf, templateOf } from '../../compose/deploy/plans/changes.js';
 import { refuse } from '../../compose/deploy/environment.js';
-import type { Observed } from '../../compose/deploy/observe.js';
+import type { Observed } from '../../compose/deploy/observation/observe.js';
 import type { ProjectClient } from '../../compose/deploy/project-client.js';
 import { identityOf, objectsOf, type Translation } from '../../compose/translate/translate.js';
 import { givesRoot, isWithin, TIME_ZONE } from '../machine-paths.js';

@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import type { Stored } from '../../../src/api/object.js';
 import type { Pod } from '../../../src/api/types/core-v1.js';
 import { containerRows } from '../../../src/cli/compose/operations/containers.js';
-import { oneOffObjects, oneOffPod } from '../../../src/compose/deploy/one-off.js';
-import { staleHomes, translationOf, withoutRiskyJobs } from '../../../src/compose/deploy/rollback-plan.js';
+import { oneOffObjects, oneOffPod } from '../../../src/compose/deploy/commands/one-off.js';
+import { staleHomes, translationOf, withoutRiskyJobs } from '../../../src/compose/deploy/plans/rollback-plan.js';
 import { LogPosition } from '../../../src/cli/compose/operations/service-logs.js';
 import { objectsOf } from '../../../src/compose/translate/translate.js';
 import { translated, type Json } from '../compose/project.js';
 import { execAsRefusal } from '../../../src/api/skein/exec-as.js';
-import { EMPTY_PLAN, removal, type Operation } from '../../../src/compose/deploy/plan.js';
-import { refusalsOf } from '../../../src/compose/deploy/rules.js';
+import { EMPTY_PLAN, removal, type Operation } from '../../../src/compose/deploy/plans/plan.js';
+import { refusalsOf } from '../../../src/compose/deploy/plans/rules.js';
 import { stored } from '../../support/stored.js';
 
 const DIGEST = `sha256:${'a'.repeat(64)}`;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Stored } from '../../../src/api/object.js';
 import { formatMove, MOVE } from '../../../src/api/skein/rebalancing.js';
 import type { Pod } from '../../../src/api/types/core-v1.js';
-import { ProgressJudge } from '../../../src/compose/deploy/progress.js';
+import { ProgressJudge } from '../../../src/compose/deploy/operation/progress.js';
 import { annotated, NOW, workload } from '../features/rebalancing/objects.js';
 import { stored } from '../../support/stored.js';
 

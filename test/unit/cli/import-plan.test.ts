@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { importMarkOf } from '../../../src/api/storage/imports.js';
 import type { DockerContainer, DockerVolume } from '../../../src/cli/compose/import/docker.js';
-import { refuseOtherData, refuseUnfinished, withMark } from '../../../src/compose/deploy/import-marks.js';
+import { refuseOtherData, refuseUnfinished, withMark } from '../../../src/compose/deploy/observation/import-marks.js';
 import { planImport, writersText } from '../../../src/cli/compose/import/plan.js';
 import { receiversFor } from '../../../src/cli/compose/import/receivers.js';
 import { sized } from '../../../src/cli/compose/import/sizes.js';

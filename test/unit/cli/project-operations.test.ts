@@ -6,7 +6,7 @@ import { BACKUPRESTORES } from '../../../src/api/backups/resources.js';
 import * as kinds from '../../../src/api/resource.js';
 import { PROJECTS } from '../../../src/api/skein/projects.js';
 import { seededRandom } from '../../../src/base/random.js';
-import { restorable } from '../../../src/compose/deploy/restorable.js';
+import { restorable } from '../../../src/compose/deploy/plans/restorable.js';
 import { eventually } from '../../support/eventually.js';
 import type { Json } from '../compose/project.js';
 import { serviceOf, useStage, WORKLOADS } from './compose-stage.js';
@@ -357,9 +357,9 @@ describe("a project's operation", function () {
       const { name, namespace, labels, annotations } = record.metadata;
       nodes.beforeRewind = async (claim) => {
         if (claim !== 'log') return;
-        await all.client.delete(SECRETS, namespace, name);
+        await stage.cluster.client.delete(SECRETS, namespace, name);
         const metadata = { name, namespace, labels, annotations };
-        await all.client.create<Json>(SECRETS, { metadata, data: { ...record.data, part } });
+        await stage.cluster.client.create<Json>(SECRETS, { metadata, data: { ...record.data, part } });
       };
       assert.match((await cli('rollback --data --yes')).err, /the version to return to is no longer recorded/);
       assert.deepEqual(await images(), []);

@@ -9,7 +9,7 @@ import * as kinds from '../../../src/api/resource.js';
 import { isNetworkLabel } from '../../../src/api/skein/compose-networks.js';
 import { STOPPED_CLASS } from '../../../src/api/skein/ingress-class.js';
 import { trashSource } from '../../../src/api/storage/trash.js';
-import { restorable } from '../../../src/compose/deploy/restorable.js';
+import { restorable } from '../../../src/compose/deploy/plans/restorable.js';
 import { IMAGES_ANNOTATION } from '../../../src/compose/translate/names.js';
 import { readinessStatus } from '../../../src/control/controllers/nodelifecycle/plan.js';
 import type { Json } from '../compose/project.js';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { imageReportText, imageSettingsOf, parseImageReport } from '../../../src/api/skein/image-settings.js';
-import { isOutdatedClaim } from '../../../src/compose/deploy/changes.js';
-import { knownAfter, outcomeOf, planInspections } from '../../../src/compose/deploy/inspection.js';
-import { byPreference, ownNodeIn } from '../../../src/compose/deploy/machines.js';
-import { summaryOf } from '../../../src/compose/deploy/summary.js';
+import { isOutdatedClaim } from '../../../src/compose/deploy/plans/changes.js';
+import { knownAfter, outcomeOf, planInspections } from '../../../src/compose/deploy/images/inspection.js';
+import { byPreference, ownNodeIn } from '../../../src/compose/deploy/observation/machines.js';
+import { summaryOf } from '../../../src/compose/deploy/commands/summary.js';
 import { recordedImages } from '../../../src/compose/translate/images.js';
 import { Warnings } from '../../../src/compose/warnings.js';
 import { imagesWith, translated, type Json } from './project.js';

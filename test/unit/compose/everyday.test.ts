@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { outcomeOf, pushAdvice } from '../../../src/compose/deploy/inspection.js';
+import { outcomeOf, pushAdvice } from '../../../src/compose/deploy/images/inspection.js';
 import { generalDifferences } from '../../../src/compose/general-differences.js';
 import { translate } from '../../../src/compose/translate/translate.js';
 import { processSettings } from '../../../src/node/kubelet/process-settings.js';

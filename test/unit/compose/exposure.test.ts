@@ -1,7 +1,7 @@
 /** A project is never more exposed than in Docker, and an open one keeps its reach. */
 import assert from 'node:assert/strict';
-import { unmetNeeds } from '../../../src/compose/deploy/checks.js';
-import { choicesOf, chosenExposure } from '../../../src/compose/deploy/exposure.js';
+import { unmetNeeds } from '../../../src/compose/deploy/commands/checks.js';
+import { choicesOf, chosenExposure } from '../../../src/compose/deploy/observation/exposure.js';
 import { NEW_PROJECT, type Exposure } from '../../../src/compose/translate/exposure.js';
 import { translated, type Json } from './project.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mergesOf } from '../../../src/api/skein/merged-files.js';
-import { mountedFiles } from '../../../src/compose/deploy/mounted-files.js';
+import { mountedFiles } from '../../../src/compose/deploy/observation/mounted-files.js';
 import { translate } from '../../../src/compose/translate/translate.js';
 import { isRisk, Warnings } from '../../../src/compose/warnings.js';
 import { read, translated, type Json } from './project.js';

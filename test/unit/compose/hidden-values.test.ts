@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { missingFeature, neededFeatures } from '../../../src/api/skein/node-features.js';
-import { editsOf } from '../../../src/compose/deploy/edits.js';
-import { withOrigins } from '../../../src/compose/deploy/origins.js';
+import { editsOf } from '../../../src/compose/deploy/plans/edits.js';
+import { withOrigins } from '../../../src/compose/deploy/plans/origins.js';
 import { objectsOf, translate } from '../../../src/compose/translate/translate.js';
 import { environmentOf, expandAll } from '../../../src/node/kubelet/environment.js';
 import { commandIn, withoutWords } from '../../../src/node/kubelet/hidden-words.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { versionMark, type ClaimPoints, type PointCause } from '../../../src/api/storage/points.js';
 import { wishOf } from '../../../src/cli/commands/rewind.js';
-import { choosePoints, type Moment } from '../../../src/compose/deploy/rewind-plan.js';
+import { choosePoints, type Moment } from '../../../src/compose/deploy/plans/rewind-plan.js';
 
 const VERSION = { services: [], others: [], time: '2027-01-01T00:00:00Z' };
 const point = (atMs: number, cause: PointCause = 'scheduled', version = '') => ({ atMs, cause, version });

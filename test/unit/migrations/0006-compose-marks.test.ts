@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { choicesOf } from '../../../src/compose/deploy/exposure.js';
+import { choicesOf } from '../../../src/compose/deploy/observation/exposure.js';
 import { objects as part } from '../../../src/migrations/0006-compose-marks.js';
 import type { Objects } from '../../../src/migrations/migration.js';
 import { translated, type Json } from '../compose/project.js';

@@ -1,6 +1,6 @@
 /** Notices that an `up` without `--import` leaves data behind in this machine's Docker. */
 import { execFile } from 'node:child_process';
-import { volumesIn } from '../../../compose/deploy/orphans.js';
+import { volumesIn } from '../../../compose/deploy/plans/orphans.js';
 import type { Project } from '../../../compose/read/project.js';
 import { child, textAt } from '../../../compose/read/tree.js';
 import type { ClaimPlan } from '../../../compose/translate/claims.js';

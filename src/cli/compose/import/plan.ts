@@ -16,7 +16,7 @@ import { isForFiles } from '../../../compose/translate/project-directories.js';
 import type { Translation } from '../../../compose/translate/translate.js';
 import { CliError } from '../../failure.js';
 import { printable } from '../../printers/printable.js';
-import { containersOf, templateOf } from '../../../compose/deploy/changes.js';
+import { containersOf, templateOf } from '../../../compose/deploy/plans/changes.js';
 import {
   isOneOff,
   nameOf,

@@ -12,9 +12,9 @@ import { objectName, PROJECT_LABEL } from '../../../compose/translate/names.js';
 import type { Translation } from '../../../compose/translate/translate.js';
 import { CliError } from '../../failure.js';
 import { printable } from '../../printers/printable.js';
-import { containersOf, templateOf } from '../../../compose/deploy/changes.js';
-import type { ClaimWatch } from '../../../compose/deploy/claim-watch.js';
-import { inspectionSpec, outcomeOf } from '../../../compose/deploy/inspection.js';
+import { containersOf, templateOf } from '../../../compose/deploy/plans/changes.js';
+import type { ClaimWatch } from '../../../compose/deploy/operation/claim-watch.js';
+import { inspectionSpec, outcomeOf } from '../../../compose/deploy/images/inspection.js';
 import { isClaim, POLL_MS, type ProjectClient } from '../../../compose/deploy/project-client.js';
 
 export interface Receiver {

@@ -7,9 +7,9 @@ import { compareText } from '../../../base/text-order.js';
 import { recordedImages } from '../../../compose/translate/images.js';
 import { objectName, SERVICE_LABEL } from '../../../compose/translate/names.js';
 import { shortDuration } from '../../duration.js';
-import { containersOf, serviceOf } from '../../../compose/deploy/changes.js';
-import { isInspection } from '../../../compose/deploy/inspection.js';
-import { isStopped, rejectionText, statusesOf, waitingText } from '../../../compose/deploy/progress.js';
+import { containersOf, serviceOf } from '../../../compose/deploy/plans/changes.js';
+import { isInspection } from '../../../compose/deploy/images/inspection.js';
+import { isStopped, rejectionText, statusesOf, waitingText } from '../../../compose/deploy/operation/progress.js';
 import { isWorkload } from '../../../compose/deploy/project-client.js';
 import { inOrder } from './deployed.js';
 

@@ -10,8 +10,8 @@ import { CliError } from '../../failure.js';
 import { printPaced } from '../../merged-logs.js';
 import { printable } from '../../printers/printable.js';
 import { RefusedCommand, runRemote } from '../../remote-command.js';
-import { ClaimWatch } from '../../../compose/deploy/claim-watch.js';
-import { rejectionText, statusOf, STUCK, STUCK_MS, waitingText } from '../../../compose/deploy/progress.js';
+import { ClaimWatch } from '../../../compose/deploy/operation/claim-watch.js';
+import { rejectionText, statusOf, STUCK, STUCK_MS, waitingText } from '../../../compose/deploy/operation/progress.js';
 import { isClaim, POLL_MS } from '../../../compose/deploy/project-client.js';
 import type { DeployedProject } from './deployed.js';
 

@@ -2,9 +2,9 @@
 import type { KubeObject, Stored } from '../../../api/object.js';
 import type { RewindTarget } from '../../../api/storage/points.js';
 import type { Node } from '../../../api/types/core-v1.js';
-import { isData } from '../changes.js';
-import type { Observed } from '../observe.js';
-import type { Operation, Plan, Step } from '../plan.js';
+import { isData } from '../plans/changes.js';
+import type { Observed } from '../observation/observe.js';
+import type { Operation, Plan, Step } from '../plans/plan.js';
 import type { ServicePlan } from '../../translate/translate.js';
 
 export type Deployed = Pick<

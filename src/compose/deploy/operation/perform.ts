@@ -4,10 +4,10 @@
  */
 import type { Warning } from '../../warnings.js';
 import { DeployError } from '../environment.js';
-import { execute } from '../execute.js';
-import { forgetRecords } from '../record-secrets.js';
+import { execute } from './execute.js';
+import { forgetRecords } from '../versions/record-secrets.js';
 import type { OperationSession } from '../session.js';
-import { update } from '../update.js';
+import { update } from './update.js';
 import type { Order } from './order.js';
 import { rewindData } from './rewinding.js';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { portsInUseMessage } from '../../../../src/api/skein/blocked-ports.js';
 import { requireAddress } from '../../../../src/base/ip-address.js';
 import { silentLogger } from '../../../../src/base/log.js';
-import { portsInUse } from '../../../../src/compose/deploy/blocked-ports.js';
+import { portsInUse } from '../../../../src/compose/deploy/commands/blocked-ports.js';
 import { restricted } from '../../../../src/node/proxy/listeners.js';
 import { servicePorts, type ProxyState } from '../../../../src/node/proxy/model.js';
 import { ProgramPorts } from '../../../../src/node/proxy/program-ports.js';
