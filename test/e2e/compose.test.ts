@@ -114,7 +114,9 @@ describe('a Compose project', function () {
       /my_store: sent 0 of \d blobs.*\nupdate deployment\/web\n {4}~ variable MODE\n {4}~ file \/site\/index.html\n\w+:/,
     );
     assert.match(stderr, /error: web: it exited with 3[^]*The update was rolled back\.\n$/);
-    assert.deepEqual(await names('configmaps,secrets'), before);
+    const after = await names('configmaps,secrets');
+    const failures = after.filter((name) => name.includes('.failure.'));
+    assert.deepEqual([failures.length, after.filter((name) => !failures.includes(name))], [1, before]);
     assert.equal(await inWeb('echo $MODE; cat /site/index.html'), 'first\none\n');
   });
 

@@ -46,7 +46,7 @@ describe('an interrupted deployment', function () {
     (await get(`/api/v1/namespaces/${namespace}/secrets`)).items;
   const statusOf = async (name: string) =>
     (await get(`/apis/compose.skein.dev/v1/namespaces/${name}/projects/${name}`)).status;
-  const endOf = async (name: string) => (await until(async () => (await statusOf(name)).operation.outcome)).value;
+  const endOf = (name: string) => until(async () => (await statusOf(name)).operation.outcome);
   /** Those of `api` and `web`. */
   async function versions(namespace: string): Promise<string> {
     const { items } = await get(`/apis/apps/v1/namespaces/${namespace}/deployments`);

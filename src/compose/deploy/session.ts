@@ -40,5 +40,7 @@ export interface OperationSession extends Session {
     advance(changes: Progress): Promise<void>;
     /** Names the last version that worked. */
     noteVersion(number: number): void;
+    /** Names the version that runs now by its digest, or none after a failure that is not taken back. */
+    noteLeft(digest: string | undefined): void;
   };
 }

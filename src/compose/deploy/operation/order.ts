@@ -52,7 +52,13 @@ export interface RewindWork {
   readonly version?: { readonly digest: string; readonly rerun: readonly string[] } | undefined;
 }
 
-export type Work = PlansWork | DeployWork | RewindWork;
+/** Deploys a recorded version over what a merge has left. */
+export interface MergeWork {
+  readonly type: 'merge';
+  readonly digest: string;
+}
+
+export type Work = PlansWork | DeployWork | RewindWork | MergeWork;
 
 export interface Order {
   readonly work: Work;
@@ -100,7 +106,7 @@ function compactObserved({ existing, machines: { nodes, pods, homes, record }, c
 
 /** Leaves out what only planning needed. */
 export function compact(work: Work): Work {
-  if (work.type === 'rewind') return work;
+  if (work.type === 'rewind' || work.type === 'merge') return work;
   const observed = compactObserved(work.observed);
   if (work.type === 'plans') return { ...work, observed, plans: work.plans.map(compactPlan) };
   const services = work.services.map(

@@ -8,6 +8,7 @@ import { execute } from './execute.js';
 import { forgetRecords } from '../versions/record-secrets.js';
 import type { OperationSession } from '../session.js';
 import { update } from './update.js';
+import { deployAfterMerge } from './after-merge.js';
 import type { Order } from './order.js';
 import { rewindData } from './rewinding.js';
 
@@ -32,6 +33,7 @@ export async function perform(base: Omit<OperationSession, 'timeoutMs'>, order: 
   };
   if (work.type === 'deploy') return update(session, work);
   if (work.type === 'rewind') return rewindData(session, work);
+  if (work.type === 'merge') return deployAfterMerge(session, work);
   for (const plan of work.plans) await execute(session, plan, work.observed);
   if (work.removes) await forgetRecords(session.client);
 }

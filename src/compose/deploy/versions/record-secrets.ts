@@ -64,12 +64,13 @@ export function recordsOf(kind: RecordKind, secrets: readonly Stored<Secret>[]):
     .toSorted((a, b) => b.number - a.number || compareText(created(b), created(a)));
 }
 
-const bytesOf = ({ parts }: StoredRecord) =>
+type Parts = { readonly parts: readonly Secret[] };
+
+const bytesOf = ({ parts }: Parts) =>
   Buffer.concat(parts.map(({ data }) => Buffer.from(data?.['part'] ?? '', 'base64')));
 
 /** Any user of the project can replace a record, so a plan names one by this. */
-export const digestOfRecord = (record: StoredRecord): string =>
-  createHash('sha256').update(bytesOf(record)).digest('hex');
+export const digestOfRecord = (record: Parts): string => createHash('sha256').update(bytesOf(record)).digest('hex');
 
 /** Undefined if the record is damaged. */
 export function contentOf(record: StoredRecord): unknown {

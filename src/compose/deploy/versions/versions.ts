@@ -20,6 +20,7 @@ import { DeployError } from '../environment.js';
 import {
   areOfProject,
   contentOf,
+  digestOfRecord,
   objectSchema,
   recordSecrets,
   recordsOf,
@@ -190,17 +191,20 @@ function imageHolder({ services }: Version, { metadata: { name, uid } }: Stored)
   };
 }
 
-async function write({ client, random }: Session, number: number, version: Version, summary: Summary): Promise<void> {
+async function write(
+  { client, random }: Session,
+  number: number,
+  version: Version,
+  summary: Summary,
+): Promise<Secret[]> {
   const kind = hasWorked(summary) ? 'version' : 'failure';
-  for (const [index, secret] of secretsFor(
-    client.project,
-    { kind, number, content: version, summary },
-    random,
-  ).entries()) {
+  const secrets = secretsFor(client.project, { kind, number, content: version, summary }, random);
+  for (const [index, secret] of secrets.entries()) {
     const made = await client.apply(secret);
     const holder = index === 0 && kind === 'version' ? imageHolder(version, made) : undefined;
     if (holder) await client.apply(holder);
   }
+  return secrets;
 }
 
 /** Of the entries before a new one. */
@@ -223,15 +227,18 @@ interface End extends Required<Pick<Summary, 'outcome'>> {
 export async function recordVersion(session: OperationSession, change: Change, end: End): Promise<void> {
   const { client, clock, report, operation, journal } = session;
   try {
+    if (end.outcome !== 'Undone') journal.noteLeft(undefined);
     const secrets = await recordSecrets(client);
     const history = historyIn(secrets, client.project);
     const good = history.find(hasWorked);
     if (good) journal.noteVersion(good.number);
-    if (history.some((one) => one.operation === operation.id)) return;
+    const own = history.find((one) => one.operation === operation.id);
+    if (own) return hasWorked(own) ? journal.noteLeft(digestOfRecord(own)) : undefined;
     const last = good && decoded(good, client.project);
     const version = await versionOf(client, change.services, last, change.rewritten);
     const isRunning = history.find(({ outcome }) => outcome !== 'Undone') === good;
-    if (hasWorked(end) && !end.isNew && isRunning && last && isSameVersion(version, last)) return;
+    if (hasWorked(end) && !end.isNew && isRunning && last && isSameVersion(version, last))
+      return journal.noteLeft(digestOfRecord(good));
     // A version's time marks its points, so no two may have the same.
     const time = rfc3339(
       Math.max(clock.nowMs(), ...history.slice(0, 1).map((one) => (Date.parse(one.time) || 0) + 1000)),
@@ -248,8 +255,11 @@ export async function recordVersion(session: OperationSession, change: Change, e
       services: imagesOf(version.services),
     };
     const number = (history[0]?.number ?? 0) + 1;
-    await write(session, number, { ...version, time }, summary);
-    if (hasWorked(summary)) journal.noteVersion(number);
+    const parts = await write(session, number, { ...version, time }, summary);
+    if (hasWorked(summary)) {
+      journal.noteVersion(number);
+      journal.noteLeft(digestOfRecord({ parts }));
+    }
     const kept = new Set(keptOf(history, summary).flatMap(({ parts }) => parts));
     for (const secret of secrets) if (!kept.has(secret)) await client.discard(secret);
   } catch (error) {

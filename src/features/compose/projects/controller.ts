@@ -1,5 +1,6 @@
 /** Carries out the operations of all projects, one at a time for each (ADR 85). */
 import { ServiceGroup, type Service } from '../../../base/lifecycle.js';
+import { safeSuffix } from '../../../base/random.js';
 import { rfc3339 } from '../../../base/rfc3339.js';
 import { keyOf, type Stored } from '../../../api/object.js';
 import { SECRETS } from '../../../api/resource.js';
@@ -7,12 +8,16 @@ import { PROJECTS, statusWith, type Project, type ProjectOperation } from '../..
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import { Informer } from '../../../client/informer.js';
 import { DeployError } from '../../../compose/deploy/environment.js';
+import type { Order } from '../../../compose/deploy/operation/order.js';
 import type { ControllerEnvironment } from '../../../control/controllers/deps.js';
 import { listening } from '../../../control/controllers/listening.js';
 import { MAJORITY_RETRY_MS } from '../../../control/controllers/majority.js';
+import { lastAmong, versionAfterMerge } from './last-deployment.js';
 import type { ConnectAs } from './own-api.js';
 import {
+  DEPLOYMENT_LABEL,
   OPERATION_LABEL,
+  readDeployments,
   readRecord,
   RECORD_NAMESPACE,
   unlessMissing,
@@ -25,6 +30,7 @@ type Deps = ControllerEnvironment & { readonly connectAs: ConnectAs };
 export const MAX_OPERATIONS = 32;
 /** A client that has lost its connection can still read the end of its operation for this long. */
 export const KEPT_MS = 2 * 60_000;
+const MERGE_MS = 10 * 60_000;
 const SWEEP = 'records';
 
 class Operations {
@@ -55,7 +61,8 @@ class Operations {
     const [namespace = '', name = ''] = key.split('/');
     const project = await client.get(PROJECTS, namespace, name).catch(unlessMissing);
     const operation = project?.status?.operation;
-    if (!project || !operation || operation.outcome) return undefined;
+    if (!project || !operation) return undefined;
+    if (operation.outcome) return this.afterMerge(project, operation.id);
     const stored = await readRecord(client, project, operation.id);
     if (!stored || stored.record.outcome)
       return this.finish(project, operation, stored?.record ?? { outcome: 'Failed' });
@@ -78,6 +85,19 @@ class Operations {
       signal.removeEventListener('abort', stop);
       this.runs.delete(key);
     }
+  }
+
+  /** Submits the version that has won, with the rights of the user who deployed it. */
+  private async afterMerge(project: Stored<Project>, after: string): Promise<undefined> {
+    const { client, clock, random, majority } = this.deps;
+    const left = majority.held() && versionAfterMerge(await readDeployments(client, project));
+    if (!left) return undefined;
+    const { submit } = await import('./operation-calls.js');
+    const { namespace = '' } = project.metadata;
+    const caller = { client, clock, hasMajority: () => true, namespace, project: project.spec.name, user: left.user };
+    const order: Order = { work: { type: 'merge', digest: left.digest }, timeoutMs: MERGE_MS, warnings: 'recorded' };
+    await submit(caller, { id: safeSuffix(random, 16), command: 'rollback', after, replacesData: false, order });
+    return undefined;
   }
 
   private async finish({ metadata }: Stored<Project>, { id }: ProjectOperation, record: Partial<OperationRecord>) {
@@ -112,7 +132,12 @@ class Operations {
       ...this.runs.values().map((run) => run.operation),
     ];
     const ids = new Set(needed.map((operation) => operation?.id));
-    const old = secrets.filter(
+    const deployments = Map.groupBy(secrets, ({ metadata }) => metadata.labels?.[DEPLOYMENT_LABEL]);
+    const lasting = new Set(
+      projects.flatMap(({ metadata }) => lastAmong(deployments.get(metadata.uid) ?? []).map(({ secret }) => secret)),
+    );
+    const passing = secrets.filter((one) => !lasting.has(one));
+    const old = passing.filter(
       ({ metadata }) => !ids.has(metadata.labels?.[OPERATION_LABEL]) && !isRecent(metadata.creationTimestamp),
     );
     for (const { metadata } of old) await client.delete(SECRETS, RECORD_NAMESPACE, metadata.name).catch(unlessMissing);
@@ -120,12 +145,13 @@ class Operations {
       const { namespace = '', name, resourceVersion } = metadata;
       await client.delete(PROJECTS, namespace, name, { preconditions: { resourceVersion } }).catch(unlessMissing);
     }
-    return old.length < secrets.length ? { requeueAfterMs: KEPT_MS } : undefined;
+    return old.length < passing.length ? { requeueAfterMs: KEPT_MS } : undefined;
   }
 }
 
 export function projectsController(deps: Deps): Service {
   const projects = new Informer(deps, PROJECTS);
+  const deployments = new Informer(deps, SECRETS, { namespace: RECORD_NAMESPACE, labelSelector: DEPLOYMENT_LABEL });
   const operations = new Operations(deps, projects);
   const controller = new Controller(deps, {
     name: 'projects',
@@ -135,11 +161,22 @@ export function projectsController(deps: Deps): Service {
   });
   function wake(project: Project): void {
     operations.notice(keyOf(project));
-    if (project.status?.phase === 'Busy') controller.queue.add(keyOf(project));
+    controller.queue.add(keyOf(project));
     controller.queue.addAfter(SWEEP, KEPT_MS);
   }
   projects.addHandler({ onUpsert: wake, onDelete: wake });
+  // A merge may bring a record and leave the Project as it is.
+  deployments.addHandler({
+    onUpsert({ metadata }, before) {
+      const uid = metadata.labels?.[DEPLOYMENT_LABEL];
+      if (!before)
+        projects
+          .list()
+          .filter((one) => one.metadata.uid === uid)
+          .forEach(wake);
+    },
+  });
   controller.queue.addAfter(SWEEP, KEPT_MS);
   const watched = listening(controller, () => deps.majority.onChange(() => projects.list().forEach(wake)));
-  return new ServiceGroup('projects', [projects, watched], deps.log);
+  return new ServiceGroup('projects', [projects, deployments, watched], deps.log);
 }

@@ -58,6 +58,10 @@ export class Journal {
     this.record = { ...this.record, version };
   }
 
+  noteLeft(digest: string | undefined): void {
+    this.record = { ...this.record, left: digest === undefined ? undefined : { digest, user: this.record.user } };
+  }
+
   async confirm(): Promise<void> {
     this.run.signal.throwIfAborted();
     if (this.deps.clock.monotonicMs() - this.savedMs > CONFIRM_MS) await this.save();

@@ -102,7 +102,7 @@ async function checkRoom(caller: Caller, { command, replacesData }: Submission):
 }
 
 /** The record is written first, and counts once the Project points to it. A repeated call changes nothing. */
-async function submit(caller: Caller, body: Body): Promise<{ isAccepted: boolean }> {
+export async function submit(caller: Caller, body: Body): Promise<{ isAccepted: boolean }> {
   const { client, clock, user } = caller;
   const id = idIn(body);
   const { command, after, inputs, replacesData, order } = body as unknown as Submission;

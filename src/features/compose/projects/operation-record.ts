@@ -17,6 +17,8 @@ import type { UserInfo } from '../../../security/authn/user.js';
 export const RECORD_NAMESPACE = 'kube-system';
 /** On all Secrets of an operation: its id. */
 export const OPERATION_LABEL = 'compose.skein.dev/operation';
+/** On the record of an operation that has `replaces`: the uid of its Project. */
+export const DEPLOYMENT_LABEL = 'compose.skein.dev/deployment-of';
 const PART_BYTES = 750_000;
 
 export interface OperationRecord {
@@ -37,6 +39,11 @@ export interface OperationRecord {
   readonly version?: number | undefined;
   readonly isRemoved?: boolean | undefined;
   readonly unaccepted?: unknown;
+  /** The ids of the project's earlier deployments. Absent if it is none. */
+  readonly replaces?: readonly string[];
+  readonly isRemoving?: boolean;
+  /** The version that it leaves running, if that has worked, and who deployed it. */
+  readonly left?: { readonly digest: string; readonly user: UserInfo } | undefined;
 }
 
 export const recordName = (id: string, part?: number): string =>
@@ -51,7 +58,8 @@ function secretOf(id: string, data: Record<string, Buffer>, part?: number): Secr
 export function recordSecret(id: string, record: OperationRecord): Secret {
   const secret = secretOf(id, { record: Buffer.from(JSON.stringify(record)) });
   const annotations = { 'skein.dev/partition': record.needsMajority ? 'majority' : 'replicate' };
-  return { ...secret, metadata: { ...secret.metadata, annotations } };
+  const labels = { ...secret.metadata.labels, ...(record.replaces && { [DEPLOYMENT_LABEL]: record.project }) };
+  return { ...secret, metadata: { ...secret.metadata, labels, annotations } };
 }
 
 export async function orderSecrets(id: string, order: unknown): Promise<Secret[]> {
@@ -62,6 +70,14 @@ export async function orderSecrets(id: string, order: unknown): Promise<Secret[]
 }
 
 const bytesIn = ({ data }: Secret, key: string) => Buffer.from(data?.[key] ?? '', 'base64');
+
+export const recordIn = (secret: Secret): OperationRecord =>
+  JSON.parse(bytesIn(secret, 'record').toString()) as OperationRecord;
+
+export async function readDeployments(client: Client, { metadata }: Stored<Project>) {
+  const labelSelector = `${DEPLOYMENT_LABEL}=${metadata.uid}`;
+  return (await client.list(SECRETS, { namespace: RECORD_NAMESPACE, labelSelector })).items;
+}
 
 export async function readOrder(client: Client, id: string, { parts }: OperationRecord): Promise<unknown> {
   const bytes: Buffer[] = [];
@@ -87,7 +103,7 @@ export async function readRecord(
   id: string,
 ): Promise<StoredRecord | undefined> {
   const secret = await client.get(SECRETS, RECORD_NAMESPACE, recordName(id)).catch(unlessMissing);
-  const record = secret && (JSON.parse(bytesIn(secret, 'record').toString()) as OperationRecord);
+  const record = secret && recordIn(secret);
   return secret && record?.project === project.metadata.uid ? { secret, record } : undefined;
 }
 

@@ -12,7 +12,14 @@ import { UNSETTLED } from '../../../compose/deploy/operation/rewinding.js';
 import { ProjectClient } from '../../../compose/deploy/project-client.js';
 import type { ConnectAs } from './own-api.js';
 import { Journal } from './journal.js';
-import { readOrder, unlessMissing, type OperationRecord, type StoredRecord } from './operation-record.js';
+import { succeeding } from './last-deployment.js';
+import {
+  readDeployments,
+  readOrder,
+  unlessMissing,
+  type OperationRecord,
+  type StoredRecord,
+} from './operation-record.js';
 
 export interface RunDeps {
   readonly connectAs: ConnectAs;
@@ -61,8 +68,9 @@ export async function runOperation(deps: RunDeps, run: Run): Promise<OperationRe
       error instanceof Unaccepted ? void (unaccepted = error.risks) : journal.report.failure(error),
   };
   try {
+    const first = runs === 0 && succeeding(operation.command, await readDeployments(deps.client, project));
+    await journal.save({ ...first, runs: runs + 1 });
     if (refusal) throw refusal;
-    await journal.save({ runs: runs + 1 });
     if (runs > 0) report.progress('The operation goes on after an interruption.\n');
     const clock = endingWith(deps.clock, end.signal);
     const client = new ProjectClient(http, clock, project.spec.name, namespace, () => journal.confirm());
@@ -92,6 +100,6 @@ export async function abandon(deps: RunDeps, { operation, stored, end }: Run): P
   const isUnsettled = ['rewinding', 'returning'].includes(journal.progress.phase ?? '');
   const left = isUnsettled ? UNSETTLED : 'The project is left as it is, and nothing is taken back; see skein ps.';
   journal.report.failure(`the operation was given up by ${operation.cancel?.user}\n${left}`);
-  await journal.save({ outcome: 'Cancelled' });
+  await journal.save({ outcome: 'Cancelled', left: undefined });
   return journal.current;
 }
