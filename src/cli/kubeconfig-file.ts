@@ -89,15 +89,38 @@ const isKubeconfig = (content: unknown): content is Content =>
     return Array.isArray(entries) && entries.every(isRecord);
   });
 
+const SWITCHES = ['insecure-skip-tls-verify', 'disable-compression', 'provideClusterInfo', 'colors'];
+
+/** kubectl reads YAML 1.1, in which a bare `on` or `no` is a boolean, and refuses a file with one of the wrong type. */
+export function kubeconfigText(content: Content): string {
+  const typed = (key: string, value: unknown) =>
+    SWITCHES.includes(key) && typeof value === 'string' ? /^(?:y|yes|on|true)$/i.test(value) : value;
+  return stringify(content, typed, { lineWidth: 0, compat: 'yaml-1.1' });
+}
+
+/** Takes kubectl's lock. Where only the file may be written and not its directory, nobody can. */
+async function lock(file: string): Promise<AsyncDisposable> {
+  const path = `${file}.lock`;
+  try {
+    await writeFile(path, '', { mode: 0o600, flag: 'wx' });
+    return { [Symbol.asyncDispose]: () => rm(path, { force: true }) };
+  } catch (cause) {
+    const { code = '' } = cause as NodeJS.ErrnoException;
+    if (code === 'EEXIST') throw new Error(`another program is changing it; if none is, delete ${path}`, { cause });
+    if (!['EACCES', 'EROFS'].includes(code)) throw cause;
+    return { [Symbol.asyncDispose]: () => Promise.resolve() };
+  }
+}
+
 /** Replaces a file whole. It keeps its owner, who alone may read it. What is no kubeconfig is left alone. */
 export async function changeKubeconfig(file: string, change: (content: Content) => Content): Promise<void> {
   try {
     const place = existsSync(file) ? await realpath(file) : file;
+    await makeDirectories(dirname(place), 0o700);
+    await using _ = await lock(file);
     const content: unknown = (existsSync(file) ? parseYaml(readTextFile(place)) : undefined) ?? {};
     if (!isKubeconfig(content)) throw new Error('it is not a kubeconfig');
-    const text = stringify(change({ ...content }), { lineWidth: 0 });
-    await makeDirectories(dirname(place), 0o700);
-    await replace(place, text);
+    await replace(place, kubeconfigText(change({ ...content })));
   } catch (cause) {
     throw new CliError(`cannot change the kubeconfig ${file}: ${systemText(cause)}`, 1, { cause });
   }

@@ -2,7 +2,6 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { Option, type Command } from 'commander';
-import { stringify } from 'yaml';
 import { parseDuration } from '../../api/duration.js';
 import { dns1123Label } from '../../api/names.js';
 import { parsePeers, PEERS_EXTENSION, PEERS_HEADER } from '../../api/skein/client-failover.js';
@@ -16,7 +15,7 @@ import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
 import { buildOf } from '../git/settings.js';
 import { checkBuilder } from '../images/builder-check.js';
-import { changeKubeconfig, type Content } from '../kubeconfig-file.js';
+import { changeKubeconfig, kubeconfigText, type Content } from '../kubeconfig-file.js';
 import { columns } from '../printers/columns.js';
 
 interface GrantFlags extends ConnectionFlags {
@@ -121,7 +120,7 @@ async function grant(name: string, flags: GrantFlags, context: CliContext): Prom
     contexts: [{ name: user, context: { cluster: cluster.name, user, ...(namespace && { namespace }) } }],
     'current-context': user,
   };
-  if (output === undefined) context.stdout.write(stringify(content, { lineWidth: 0 }));
+  if (output === undefined) context.stdout.write(kubeconfigText(content));
   else await changeKubeconfig(output, () => content);
   const what = wanted.namespaces.join(', ') || 'all projects';
   context.stderr.write(`${name} may ${wanted.right} ${what} until ${expires}${output ? `, with ${output}` : ''}.\n`);

@@ -2,7 +2,6 @@
 import { existsSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
-import { stringify } from 'yaml';
 import { poll } from '../../base/poll.js';
 import { parseDuration } from '../../api/duration.js';
 import type { KubeObject } from '../../api/object.js';
@@ -18,6 +17,7 @@ import {
   changeKubeconfig,
   credentialsIn,
   kubeconfigPlaces,
+  kubeconfigText,
   kubeconfigToWrite,
   withContext,
   withoutContext,
@@ -222,5 +222,5 @@ async function print({ name = DEFAULT_NAME }: Flags, context: CliContext): Promi
   const [kubeconfig, api] = await Promise.all([here.kubeconfig(first), here.apiOf(first)]);
   if (kubeconfig === undefined) throw new CliError(`the cluster "${name}" is not ready`);
   const credentials = credentialsIn(kubeconfig, `https://${api}`);
-  context.stdout.write(stringify(withContext({}, contextName(name), credentials), { lineWidth: 0 }));
+  context.stdout.write(kubeconfigText(withContext({}, contextName(name), credentials)));
 }

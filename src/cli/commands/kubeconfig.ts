@@ -2,12 +2,12 @@
 import { existsSync, lchownSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { parseDocument, stringify, visit } from 'yaml';
+import { parseDocument, visit } from 'yaml';
 import { readTextFile } from '../../base/text.js';
 import { ADMIN_KUBECONFIG, dataDirOf, DEFAULT_DATA_DIR, forbiddenText } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText, UsageError } from '../failure.js';
-import { changeKubeconfig, type Content } from '../kubeconfig-file.js';
+import { changeKubeconfig, kubeconfigText, type Content } from '../kubeconfig-file.js';
 import { withAdministrator } from '../kubeconfig-merge.js';
 
 interface Flags {
@@ -49,7 +49,7 @@ export function configure(command: Command, context: CliContext): void {
 
 async function deliver(text: string, { output, name }: Flags, context: CliContext): Promise<void> {
   const admin = parseDocument(text).toJS() as Content;
-  const alone = () => (name === undefined ? text : stringify(withAdministrator({}, admin, name), { lineWidth: 0 }));
+  const alone = () => (name === undefined ? text : kubeconfigText(withAdministrator({}, admin, name)));
   if (output === undefined) return void context.stdout.write(alone());
   if (isStream(output)) return writeFileSync(output, alone());
   await mergeInto(output, (content) => withAdministrator(content, admin, name), context);

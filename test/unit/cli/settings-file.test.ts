@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { parse } from 'yaml';
 import { changeKubeconfig, withoutContext } from '../../../src/cli/kubeconfig-file.js';
 import { passphraseIn } from '../../../src/cli/backups/target-flags.js';
 import { readSettings } from '../../../src/cli/settings-file.js';
@@ -35,6 +36,25 @@ describe('files that people save', () => {
       assert.equal(readFileSync(file, 'utf8'), 'contexts:\n  - name: work\nclusters: []\nusers: []\n');
     });
   }
+
+  it('mean the same to kubectl after a change, which reads YAML 1.1', async () => {
+    const user = '{name: "on", user: {exec: {env: [{name: CACHE, value: "off"}, {name: C, value: "1_0"}]}}}';
+    const text = `clusters: [{name: a, cluster: {insecure-skip-tls-verify: yes, disable-compression: off}}]\nusers: [${user}]\n`;
+    writeFileSync(file, text);
+    await changeKubeconfig(file, (content) => content);
+    assert.deepEqual(parse(readFileSync(file, 'utf8'), { version: '1.1' }), parse(text, { version: '1.1' }));
+  });
+
+  it("are left alone while kubectl's lock exists", async () => {
+    const use = (name: string) => changeKubeconfig(file, (content) => ({ ...content, 'current-context': name }));
+    await use('first');
+    writeFileSync(`${file}.lock`, '', { flag: 'wx' });
+    await assert.rejects(use('second'), /another program is changing it; if none is, delete .*file\.lock/);
+    assert.deepEqual(
+      [readFileSync(file, 'utf8'), readdirSync(dir)],
+      ['current-context: first\n', ['file', 'file.lock']],
+    );
+  });
 
   it('are refused by their cause when they cannot be changed', async () => {
     const refused = (text: string, expected: RegExp) => {
