@@ -98,7 +98,10 @@ async function download(server: UploadPack, branch: string, pinned: string | und
     [...heads.values(), ...tags.values()].includes(id) || capabilities.includes('allow-reachable-sha1-in-want');
   const wanted = isOffered ? id : heads.get(branch);
   if (!wanted) throw refused(`the repository has no branch ${branch}`);
-  const chosen = ['side-band-64k', 'ofs-delta', 'no-progress'].filter((one) => capabilities.includes(one));
+  // Azure DevOps and CodeCommit refuse a fetch without `multi_ack_detailed`.
+  const chosen = ['multi_ack_detailed', 'side-band-64k', 'ofs-delta', 'no-progress'].filter((one) =>
+    capabilities.includes(one),
+  );
   const request = [
     packet(['want', wanted, ...chosen, 'agent=git/skein'].join(' ')),
     packet(`deepen ${isOffered ? 1 : SEARCHED_COMMITS}`),

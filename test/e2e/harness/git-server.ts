@@ -147,7 +147,10 @@ export class GitServer {
     const cgi = { PATH_INFO: path, QUERY_STRING: query, REQUEST_METHOD: request.method, CONTENT_TYPE: type };
     const env = { ...process.env, ...ENV, ...cgi, GIT_PROJECT_ROOT: this.folder, GIT_HTTP_EXPORT_ALL: '1' };
     const backend = spawn('git', ['http-backend'], { env, stdio: ['pipe', 'pipe', 'ignore'] });
-    request.pipe(backend.stdin).on('error', () => undefined);
+    const body = await buffer(request);
+    backend.stdin.on('error', () => undefined).end(body);
+    // As Azure DevOps does.
+    if (/^\w{4}want (?!.* multi_ack)/.test(body.toString('latin1', 0, 500))) return response.writeHead(400).end();
     const output = await buffer(backend.stdout);
     const status = /^Status: (\d+)/.exec(output.toString('latin1', 0, 20))?.[1] ?? 200;
     return response.writeHead(Number(status)).end(output.subarray(output.indexOf('\r\n\r\n') + 4));
