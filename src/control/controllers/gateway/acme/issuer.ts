@@ -134,16 +134,7 @@ async function createOrder(client: Client, hosts: readonly string[], replaces: s
   });
 }
 
-/** The authority's key identifier and the DER bytes of the serial number (RFC 9773, 4.1). */
-async function certificateId(pem: string): Promise<string | undefined> {
-  await import('reflect-metadata');
-  const { AuthorityKeyIdentifierExtension, X509Certificate } = await import('@peculiar/x509');
-  const certificate = new X509Certificate(pem);
-  const keyId = certificate.getExtension(AuthorityKeyIdentifierExtension)?.keyId;
-  if (keyId === undefined) return undefined;
-  const serial = certificate.serialNumber.replace(/^(?=[89a-f])/i, '00');
-  return [keyId, serial].map((hex) => Buffer.from(hex, 'hex').toString('base64url')).join('.');
-}
+const certificateId = async (pem: string) => (await import('./certificate-id.js')).certificateId(pem);
 
 /** An account that is there is only changed where it differs: issuers refuse changes that are none. */
 async function register(client: Client, http: Http, contact: string[]): Promise<void> {
