@@ -10,11 +10,11 @@ import { tarOf, type TarEntry } from '../../base/tar.js';
 import { runOrThrow } from '../../platform/host/command.js';
 import { launchedCommand } from '../../platform/host/launcher.js';
 import { RuntimeError } from '../runtime/runtime.js';
+import { SYSTEM_ROOTS } from '../../platform/host/system-roots.js';
 
 const BUNDLE = fileURLToPath(new URL('../../', import.meta.url));
 /** Before version 2.34, glibc loads these when it first resolves a name. */
 const RESOLVERS = ['libnss_dns.so.2', 'libnss_files.so.2', 'libresolv.so.2'];
-const ROOTS = ['/etc/ssl/certs/ca-certificates.crt', '/etc/pki/tls/certs/ca-bundle.crt', '/etc/ssl/ca-bundle.pem'];
 
 /** The image's name in the runtime, which differs for each build. */
 export async function selfReference(): Promise<string> {
@@ -41,7 +41,7 @@ async function libraries(): Promise<string[]> {
  */
 export function filesOutsideNode(defines: readonly string[], exists: (path: string) => boolean) {
   const modules = defines.flatMap((one) => /^NODE_SHARED_BUILTIN_\w+_PATH=(\/.*)/.exec(one)?.[1] ?? []);
-  const roots = defines.includes('NODE_OPENSSL_CERT_STORE') ? ROOTS.find(exists) : undefined;
+  const roots = defines.includes('NODE_OPENSSL_CERT_STORE') ? SYSTEM_ROOTS.find(exists) : undefined;
   return {
     files: [...modules, ...(roots ? [roots] : [])].filter(exists),
     env: roots ? [`SSL_CERT_FILE=${roots}`] : [],

@@ -4,17 +4,12 @@ import { realpath } from 'node:fs/promises';
 import { join, normalize } from 'node:path';
 import type { Command } from '../../../platform/host/command.js';
 import { isRecentBuildah, LEAST_BUILDAH } from '../../../platform/host/program-versions.js';
+import { SYSTEM_ROOTS } from '../../../platform/host/system-roots.js';
 
 export const SYSTEM_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
 const SYSTEM_DIRECTORIES = ['/usr', '/bin', '/sbin', '/lib', '/lib64'];
 /** The dynamic loader's index, Debian's links to programs, and where distributions keep their roots of trust. */
-const SYSTEM_FILES = [
-  '/etc/ld.so.cache',
-  '/etc/alternatives',
-  '/etc/ssl/certs/ca-certificates.crt',
-  '/etc/pki/tls/certs/ca-bundle.crt',
-  '/etc/ssl/ca-bundle.pem',
-];
+const SYSTEM_FILES = ['/etc/ld.so.cache', '/etc/alternatives', ...SYSTEM_ROOTS];
 const BUILDAH_ADVICE = `install Buildah ${LEAST_BUILDAH} or later there`;
 
 export interface Programs {

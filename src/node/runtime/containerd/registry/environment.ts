@@ -8,17 +8,9 @@ import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
 import { RuntimeError } from '../../runtime.js';
 import { isLoopback } from './endpoints.js';
+import { SYSTEM_ROOTS } from '../../../../platform/host/system-roots.js';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
-
-/** Debian and Alpine; Fedora and RHEL; openSUSE; others. */
-const BUNDLES = [
-  '/etc/ssl/certs/ca-certificates.crt',
-  '/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem',
-  '/etc/pki/tls/certs/ca-bundle.crt',
-  '/etc/ssl/ca-bundle.pem',
-  '/etc/ssl/cert.pem',
-];
 
 const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
@@ -30,7 +22,7 @@ export async function trustedAuthorities(environment: Environment): Promise<stri
   const { SSL_CERT_FILE: file, SSL_CERT_DIR: directories = '', NODE_EXTRA_CA_CERTS: extra } = environment;
   const read = (path: string) => readFile(path, 'latin1').catch(() => '');
   const texts: string[] = [];
-  for (const path of file ? [file] : BUNDLES) if (!texts.some(Boolean)) texts.push(await read(path));
+  for (const path of file ? [file] : SYSTEM_ROOTS) if (!texts.some(Boolean)) texts.push(await read(path));
   for (const directory of directories.split(':').filter(Boolean)) {
     for (const name of await readdir(directory).catch(() => [])) texts.push(await read(join(directory, name)));
   }
