@@ -72,6 +72,7 @@ export const PROGRAMS: Readonly<Record<string, string>> = {
   nsenter: 'util-linux',
 };
 const NO_WIREGUARD = 'pod traffic cannot be encrypted, and none passes between this machine and others';
+const NO_BUILDAH = 'Buildah cannot build on this machine';
 /** Optional programs: without them an agent works, but with fewer features. */
 const USEFUL: Readonly<Record<string, { readonly packages: readonly string[]; readonly without: string }>> = {
   nft: {
@@ -86,6 +87,8 @@ const USEFUL: Readonly<Record<string, { readonly packages: readonly string[]; re
   btrfs: { packages: ['btrfs-progs'], without: 'volumes have no size limits, replicas or snapshots' },
   restic: { packages: ['restic'], without: 'there can be no scheduled backups' },
   buildah: { packages: ['buildah'], without: 'this machine cannot build current Dockerfiles for the cluster' },
+  'mkfs.ext4': { packages: ['e2fsprogs'], without: NO_BUILDAH },
+  pivot_root: { packages: ['util-linux-extra'], without: NO_BUILDAH },
   wg: { packages: ['wireguard-tools'], without: NO_WIREGUARD },
   'wireguard-go': { packages: ['wireguard-go'], without: `the kernel has no WireGuard either, so ${NO_WIREGUARD}` },
 };
@@ -257,11 +260,14 @@ async function missingPrograms(
 ): Promise<string[]> {
   const absent = [...Object.keys(PROGRAMS), ...Object.keys(USEFUL)].filter((name) => !inPath(name, path));
   const appArmor = await readFile('/sys/module/apparmor/parameters/enabled', 'utf8').catch(() => 'N');
+  const builds = !absent.includes('buildah') || (await offersRecentBuildah(command));
   const isNeeded: Readonly<Record<string, boolean>> = {
     haproxy: servesIngress,
     // The engine's package includes the client before Debian 13, so only an installed engine can lack it.
     docker: engine.package === 'docker.io' && inPath('dockerd', path),
-    buildah: absent.includes('buildah') && (await offersRecentBuildah(command)),
+    buildah: builds,
+    'mkfs.ext4': builds,
+    pivot_root: builds,
     apparmor_parser: appArmor.startsWith('Y'),
     'wireguard-go': absent.includes('wireguard-go') && !(await kernelOffersWireguard(command)),
   };

@@ -16,6 +16,7 @@ const RPM_NAMES: Readonly<Record<string, string>> = {
   conntrack: 'conntrack-tools',
   'iputils-arping': 'iputils',
   apparmor: 'apparmor-parser',
+  'util-linux-extra': 'util-linux',
 };
 const RED_HAT_NAMES: Readonly<Record<string, string>> = { ...RPM_NAMES, iproute2: 'iproute', procps: 'procps-ng' };
 const FROM_DOCKER: Readonly<Record<string, { readonly name: string; readonly unit: string }>> = {

@@ -82,6 +82,16 @@ describe('what a machine lacks', () => {
     assert.deepEqual(installed.slice(-2), ['nftables', 'haproxy']);
   });
 
+  it("includes what Buildah's sandbox runs", () => {
+    const found = problems({ ...bare, missing: ['mkfs.ext4', 'pivot_root'] }).filter(({ text }) =>
+      /Buildah/.test(text),
+    );
+    assert.deepEqual(
+      found.flatMap(({ packages }) => packages),
+      ['e2fsprogs', 'util-linux-extra'],
+    );
+  });
+
   it('includes WireGuard, as a warning', () => {
     const found = problems({ ...bare, missing: ['wg', 'wireguard-go'] }).filter(({ text }) =>
       text.includes('encrypted'),
