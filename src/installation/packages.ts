@@ -1,5 +1,7 @@
 /** Installs what a machine lacks, or names the command that does. Packages go by their Debian names. */
 import { readFile } from 'node:fs/promises';
+import type { Clock } from '../base/clock.js';
+import { poll } from '../base/poll.js';
 import { runOrThrow, type Command } from '../platform/host/command.js';
 
 export interface Distribution {
@@ -52,32 +54,49 @@ export function installCommand(distribution: Distribution, packages: readonly st
 // A machine that has just started updates itself, and holds apt's lock meanwhile.
 const APT = ['DEBIAN_FRONTEND=noninteractive', 'apt-get', '-q', '-y', '-o', 'DPkg::Lock::Timeout=600'];
 const APT_OPTIONS = { timeoutMs: 900_000 };
+const LOCK_MS = 600_000;
+
+interface Deps {
+  readonly command: Command;
+  readonly clock: Pick<Clock, 'monotonicMs' | 'sleep'>;
+}
+
+/** apt's own timeout does not cover the lock of the package lists. */
+function updateLists({ command, clock }: Deps): Promise<unknown> {
+  return poll(clock, 2_000, LOCK_MS, (isLate) =>
+    runOrThrow(command, 'env', ['LC_ALL=C', ...APT, 'update'], APT_OPTIONS).catch((error: Error) => {
+      if (isLate() || !error.message.includes('Could not get lock')) throw error;
+      return undefined;
+    }),
+  );
+}
 
 /** Installs the packages of these findings, with the package manager that their remedies name. */
 export async function installFindings(
-  command: Command,
+  deps: Deps,
   findings: readonly { readonly remedy?: string; readonly packages?: readonly string[] }[],
 ): Promise<void> {
   const lines = findings.map(({ remedy = '' }) => remedy.split(' '));
   if (lines.some(([program]) => program === 'apt-get'))
     return installWithApt(
-      command,
+      deps,
       findings.flatMap(({ packages = [] }) => packages),
     );
   for (const [program = '', ...args] of lines) {
     if (!['dnf', 'yum', 'zypper'].includes(program)) throw new Error('there is no known package manager');
-    await runOrThrow(command, program, args, APT_OPTIONS);
+    await runOrThrow(deps.command, program, args, APT_OPTIONS);
   }
 }
 
 /** Installs as many of the packages as apt can get, and throws if any is left. */
-export async function installWithApt(command: Command, packages: readonly string[]): Promise<void> {
+export async function installWithApt(deps: Deps, packages: readonly string[]): Promise<void> {
+  const { command } = deps;
   const install = [...APT, 'install', '--no-install-recommends'];
   const succeeds = async (...args: readonly string[]) =>
     (await command.run('env', [...install, ...args], APT_OPTIONS)).code === 0;
   if (await succeeds(...packages)) return;
   // The update runs only now: without a network it takes minutes, and the packages may be available anyway.
-  await runOrThrow(command, 'env', [...APT, 'update'], APT_OPTIONS);
+  await updateLists(deps);
   if (await succeeds(...packages)) return;
   // apt installs nothing if the distribution lacks one of them.
   const offered: string[] = [];

@@ -167,9 +167,9 @@ async function installHere(flags: Flags, context: CliContext): Promise<void> {
 
 async function installPackages(place: AgentConfig, context: CliContext): Promise<void> {
   const say = progress(context);
-  await installMissing(await examine(place, context), 'error', say);
+  await installMissing(await examine(place, context), 'error', context);
   // What else is missing depends on what those packages brought. An agent works without it.
-  await installMissing(await examine(place, context), 'warning', say).catch((error: Error) =>
+  await installMissing(await examine(place, context), 'warning', context).catch((error: Error) =>
     say(`continuing without some of them: ${error.message}`),
   );
 }
@@ -181,7 +181,9 @@ async function installProtection(place: AgentConfig, context: CliContext): Promi
   const missing = findings.filter(({ protects }) => protects);
   if (missing.length === 0 || findings.some(({ level }) => level === 'error')) return;
   say(`installing ${missing.flatMap(({ packages = [] }) => packages).join(', ')}`);
-  await installFindings(systemCommand, missing).catch((error: Error) => say(`that failed: ${error.message}`));
+  await installFindings({ command: systemCommand, clock: context.clock }, missing).catch((error: Error) =>
+    say(`that failed: ${error.message}`),
+  );
 }
 
 /** Prints what is missing, and how to install it. */
@@ -193,11 +195,8 @@ async function requireFitMachine(place: AgentConfig, context: CliContext): Promi
   }
 }
 
-async function installMissing(
-  all: readonly Finding[],
-  level: Finding['level'],
-  say: (text: string) => void,
-): Promise<void> {
+async function installMissing(all: readonly Finding[], level: Finding['level'], context: CliContext): Promise<void> {
+  const say = progress(context);
   const findings = all.filter((finding) => finding.level === level);
   const packages = findings.flatMap((finding) => finding.packages ?? []);
   if (packages.length === 0) return;
@@ -208,7 +207,7 @@ async function installMissing(
     );
   }
   say(`installing ${packages.join(', ')}`);
-  await installWithApt(systemCommand, packages);
+  await installWithApt({ command: systemCommand, clock: context.clock }, packages);
 }
 
 function withTlsName(settings: Record<string, unknown>, name: string | undefined): Record<string, unknown> {

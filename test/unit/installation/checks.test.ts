@@ -11,6 +11,16 @@ import {
 } from '../../../src/installation/checks.js';
 import { commandForSudo } from '../../../src/installation/layout.js';
 import { installFindings, installWithApt, isEnterpriseLinux } from '../../../src/installation/packages.js';
+import type { Command } from '../../../src/platform/host/command.js';
+
+function depsOf(run: Command['run']) {
+  let nowMs = 0;
+  const sleep = (ms: number) => {
+    nowMs += ms;
+    return Promise.resolve();
+  };
+  return { command: { run }, clock: { monotonicMs: () => nowMs, sleep } };
+}
 
 describe('the facts of a machine', () => {
   it('include a ufw that answers in another language unless it is told not to', async () => {
@@ -78,8 +88,20 @@ describe('what a machine lacks', () => {
       if (args.includes('install') && !args.includes('--simulate')) installed.push(...args);
       return Promise.resolve({ code: 0, stdout: '', stderr: '' });
     };
-    await assert.rejects(installWithApt({ run }, ['nftables', 'wireguard-go', 'haproxy']), /Unable to locate/);
+    await assert.rejects(installWithApt(depsOf(run), ['nftables', 'wireguard-go', 'haproxy']), /Unable to locate/);
     assert.deepEqual(installed.slice(-2), ['nftables', 'haproxy']);
+  });
+
+  it("is installed once the machine's own update has released the package lists", async () => {
+    let updates = 0;
+    const stderr = 'E: Could not get lock /var/lib/apt/lists/lock. It is held by process 1 (apt-get)';
+    const lockedFor = (count: number) => (_: string, args: readonly string[]) => {
+      if (args.includes('update')) updates++;
+      return Promise.resolve({ code: updates > count ? 0 : 100, stdout: '', stderr });
+    };
+    await installWithApt(depsOf(lockedFor(3)), ['nftables']);
+    assert.equal(updates, 4);
+    await assert.rejects(installWithApt(depsOf(lockedFor(Infinity)), ['nftables']), /Could not get lock/);
   });
 
   it("includes what Buildah's sandbox runs", () => {
@@ -114,11 +136,11 @@ describe('what a machine lacks', () => {
     };
     const protecting = (packageManager: string | undefined) =>
       judge({ ...bare, missing, packageManager }).filter(({ protects }) => protects);
-    await installFindings({ run }, protecting('dnf'));
+    await installFindings(depsOf(run), protecting('dnf'));
     assert.deepEqual(lines.splice(0), ['dnf install -y nftables', 'dnf install -y wireguard-tools']);
-    await installFindings({ run }, protecting('apt-get'));
+    await installFindings(depsOf(run), protecting('apt-get'));
     assert.match(lines.join(), /^env .* apt-get .* install .* nftables wireguard-tools$/);
-    await assert.rejects(installFindings({ run }, protecting(undefined)), /no known package manager/);
+    await assert.rejects(installFindings(depsOf(run), protecting(undefined)), /no known package manager/);
   });
 
   it("names the package of the kernel's modules when iptables cannot write a rule", () => {

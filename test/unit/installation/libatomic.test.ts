@@ -59,6 +59,13 @@ describe('a release on a machine without libatomic', () => {
     assert.equal(skein('install').stdout, 'ran\n');
   });
 
+  it("waits until the machine's own update has released those lists", () => {
+    script('path/sleep', `: >${root}/released`);
+    const update = `[ -e ${root}/released ] || { echo 'E: Could not get lock' >&2; exit 100; }; : >${root}/lists`;
+    manager('apt-get', `case $* in *update) ${update} ;; *) [ -e ${root}/lists ] && : >${root}/library ;; esac`);
+    assert.equal(skein('install').stdout, 'ran\n');
+  });
+
   it('names the command if the package cannot be installed', () => {
     manager('dnf', 'exit 1');
     const { status, stdout, stderr } = skein('install');
