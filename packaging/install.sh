@@ -14,6 +14,8 @@ case $(uname -s)-$(uname -m) in
   Linux-aarch64) arch=arm64 ;;
   *) die "skein runs on Linux on amd64 and arm64, this is $(uname -s) on $(uname -m)" ;;
 esac
+# The 32-bit Raspberry Pi OS runs on a 64-bit kernel.
+[ "$(getconf LONG_BIT)" != 32 ] || die 'this system has 32 bits: install its 64-bit image'
 [ "$(id -u)" = 0 ] || die 'installing needs root: run it with sudo'
 
 work=$(mktemp -d)

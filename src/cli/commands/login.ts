@@ -135,10 +135,12 @@ async function whoIs(context: CliContext, cluster: Cluster, token: string): Prom
   }
 }
 
-/** The name on the PATH outlives upgrades; otherwise this very program. */
+/** The name on the PATH outlives upgrades; otherwise this very program. On Windows that name is a script. */
 function ownCommand({ env }: CliContext): readonly string[] {
   const isOnPath = (env['PATH'] ?? '').split(delimiter).some((folder) => folder && existsSync(join(folder, 'skein')));
-  return isOnPath ? ['skein'] : [process.execPath, ...process.execArgv, ...process.argv.slice(1, 2)];
+  return isOnPath && process.platform !== 'win32'
+    ? ['skein']
+    : [process.execPath, ...process.execArgv, ...process.argv.slice(1, 2)];
 }
 
 async function logOut({ cluster, name }: Target, _flags: Flags, context: CliContext): Promise<void> {

@@ -125,7 +125,9 @@ async function probe(ssh: Ssh, { stdin }: CliContext, cleanUps: (() => Promise<u
   cleanUps.push(() => ssh.read(REMOVE, [directory]));
   const arch = Object.hasOwn(ARCHS, machine) ? ARCHS[machine] : undefined;
   if (system !== 'Linux' || arch === undefined)
-    throw new CliError(`skein runs on Linux on amd64 and arm64, and ${ssh.destination} is ${system} on ${machine}`);
+    throw new CliError(
+      `skein runs on 64-bit Linux on amd64 and arm64, and ${ssh.destination} is ${system} on ${machine}`,
+    );
   if (root === 'never') throw new CliError(`installing needs root, and ${ssh.destination} has no sudo: log in as root`);
   const hasTerminal = root === 'password';
   if (hasTerminal && !('isTTY' in stdin && stdin.isTTY === true))

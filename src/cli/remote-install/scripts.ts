@@ -6,7 +6,10 @@ export const PROBE = [
   'elif ! command -v sudo >/dev/null; then root=never',
   'elif sudo -n true 2>/dev/null; then root=sudo',
   'else root=password; fi',
-  'echo "skein-probe $(uname -s) $(uname -m) $root $(mktemp -d /var/tmp/skein-install.XXXXXX)"',
+  // The 32-bit Raspberry Pi OS runs on a 64-bit kernel.
+  'cpu=$(uname -m)',
+  '[ "$(getconf LONG_BIT)" != 32 ] || cpu=32-bit-$cpu',
+  'echo "skein-probe $(uname -s) $cpu $root $(mktemp -d /var/tmp/skein-install.XXXXXX)"',
 ].join('; ');
 
 /** Arguments: a file. */

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import { printable } from '../../base/printable.js';
 import { shellWords } from '../../platform/host/shell-words.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
@@ -39,6 +40,9 @@ export class Ssh {
   /** Runs a constant script with arguments, and resolves with its output. Its errors go to the user. */
   async read(script: string, args: readonly string[] = [], input?: Readable): Promise<string> {
     const { code, text } = await this.spawn(['-T', ...this.commandOf(['sh', '-c', script, 'sh', ...args])], input);
+    // Where cloud-init has turned root off, the reason is on standard output. A key may follow a script's mark.
+    const [greeting = ''] = text.split(/skein-(?:probe|file)/, 1);
+    if (code !== 0) this.context.stderr.write(greeting.split('\n').map(printable).join('\n'));
     this.check(code);
     return text;
   }
@@ -59,7 +63,7 @@ export class Ssh {
   }
 
   private commandOf(words: readonly string[]): string[] {
-    return [...this.options, '--', this.destination, shellWords(words)];
+    return [...this.options, '-o', 'RemoteCommand=none', '--', this.destination, shellWords(words)];
   }
 
   private check(code: number | null): void {
