@@ -36,6 +36,8 @@ export interface App {
   readonly namespace: Signal<string>;
   /** What is being written on the page that applies manifests. */
   readonly draft: Signal<string>;
+  /** The draft as the user has opened it with Edit, or empty. */
+  readonly opened: Signal<string>;
   /** The time of day, each second. */
   readonly nowMs: Signal<number>;
   collection<T extends KubeObject>(kind: KindOf<T>, namespace: string, query?: string): Collection<T>;
@@ -51,7 +53,8 @@ export function createApp(): App {
   const nowMs = signal(clock.nowMs());
   clock.interval(1_000, () => (nowMs.value = clock.nowMs()));
   const cluster = new ClusterWatch(api, clock);
-  const draft = signal('');
+  const [draft, opened] = [signal(''), signal('')];
+  const dialogue = new Dialogue(clock);
   const namespace = signal(sessionStorage.getItem(NAMESPACE) ?? '');
   namespace.subscribe((name) => sessionStorage.setItem(NAMESPACE, name));
   const collections = new Map<string, Collection<KubeObject>>();
@@ -63,9 +66,10 @@ export function createApp(): App {
     usage: new Usage(api, clock),
     cluster,
     discovery: new Discovery(api, () => clock.nowMs()),
-    dialogue: new Dialogue(clock),
+    dialogue,
     namespace,
     draft,
+    opened,
     nowMs,
     collection<T extends KubeObject>(kind: KindOf<T>, namespace: string, query = '') {
       const path = pathOf(kind, namespace);
@@ -77,7 +81,8 @@ export function createApp(): App {
     forget: () => {
       for (const collection of collections.values()) collection.end();
       collections.clear();
-      draft.value = '';
+      draft.value = opened.value = '';
+      dialogue.question.value?.answer(false);
       namespace.value = '';
       cluster.forget();
     },

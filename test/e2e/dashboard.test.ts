@@ -371,6 +371,41 @@ data: { tea: black }`);
     });
   });
 
+  it("keeps a colleague's changes in an object that is being edited, and asks about a field that both have changed", async () => {
+    const [api, path] = [await cluster.api(1), '/api/v1/namespaces/default/configmaps'];
+    await api.call('POST', path, { metadata: { name: 'prices' }, data: { tea: 'one', milk: 'one', jam: 'one' } });
+    await view('Objects');
+    await page.getByLabel('Filter objects').fill('configmap');
+    for (const name of [/^ConfigMap/, /^prices/]) await row(name).getByRole('link').click();
+    await button('Edit').click();
+    const text = await page.getByLabel('Manifest').inputValue();
+    await api.patch(`${path}/prices`, { data: { milk: 'theirs', jam: 'theirs', honey: 'theirs' } });
+    await page.getByLabel('Manifest').fill(text.replace('tea: one', 'tea: mine').replace('jam: one', 'jam: mine'));
+    await button('Show what changes').click();
+    await page.getByText('.data.jam has changed since you opened it').waitFor();
+    await button('Take them over, and show what changes').click();
+    await button('Apply').click();
+    await button('Apply').waitFor({ state: 'detached' });
+    assert.deepEqual((await api.get(`${path}/prices`)).data, {
+      tea: 'mine',
+      milk: 'theirs',
+      jam: 'mine',
+      honey: 'theirs',
+    });
+  });
+
+  it('does not overwrite a change that was made after the preview', async () => {
+    const [api, path] = [await cluster.api(1), '/api/v1/namespaces/default/configmaps/prices'];
+    const manifest = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'prices', namespace: 'default' } };
+    await page.getByLabel('Manifest').fill(JSON.stringify({ ...manifest, data: { salt: 'mine' } }));
+    await button('Show what changes').click();
+    await button('Apply').waitFor();
+    await api.patch(path, { data: { salt: 'theirs' } });
+    await button('Apply').click();
+    await page.getByText(/ConfigMap prices: .*conflict/).waitFor();
+    assert.equal((await api.get(path)).data.salt, 'theirs');
+  });
+
   it('shows a user only what they may see, on a phone too', async () => {
     await (await cluster.api(1)).applyYaml(VIEWER);
     const path = '/api/v1/namespaces/default/serviceaccounts/viewer/token';

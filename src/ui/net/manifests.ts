@@ -1,14 +1,18 @@
 /**
  * Previews and applies a manifest. A hand-written manifest goes through server-side apply (fields that it omits stay);
- * a whole object, as read from the cluster with its uid, replaces the existing one.
+ * a whole object, as read from the cluster with its uid, replaces the existing one. Of one that the user has opened,
+ * only their changes count.
  */
 import type { KubeObject } from '../../api/object.js';
 import { LAST_APPLIED } from '../model/annotations.js';
+import { withEdit } from '../model/edits.js';
 import { pathOf, type KindOf } from '../model/kinds.js';
 import { ApiFailure, type Api } from './api.js';
 import type { Discovery } from './discovery.js';
 
 export const FIELD_MANAGER = 'skein-dashboard';
+
+const OVERTAKEN = 'someone else has changed it: review the changes again';
 
 export interface Step {
   readonly object: KubeObject;
@@ -22,6 +26,8 @@ export interface Rehearsal {
   readonly steps: readonly Step[];
   /** Fields that others have set, and this would take over, in the server's words. */
   readonly conflicts: readonly string[];
+  /** The user has chosen to take them over. */
+  readonly isForced: boolean;
 }
 
 export interface ManifestsDeps {
@@ -32,15 +38,22 @@ export interface ManifestsDeps {
 export class Manifests {
   constructor(private readonly deps: ManifestsDeps) {}
 
-  /** @param force takes fields over from others */
-  async rehearse(objects: readonly KubeObject[], namespace: string, force: boolean): Promise<Rehearsal> {
+  /** @param opened are the objects as they were when the user began to edit them */
+  async rehearse(
+    objects: readonly KubeObject[],
+    namespace: string,
+    force: boolean,
+    opened: readonly KubeObject[] = [],
+  ): Promise<Rehearsal> {
     const steps: Step[] = [];
     const conflicts: string[] = [];
-    for (const object of objects) {
-      const [group, version] = groupOf(object.apiVersion ?? '');
-      const kind = await this.deps.discovery.find({ group, version, kind: object.kind ?? '' });
-      const place = kind.namespaced ? (object.metadata.namespace ?? (namespace || 'default')) : '';
-      const live = await this.live(kind, place, object.metadata.name ?? '');
+    for (const typed of objects) {
+      const [group, version] = groupOf(typed.apiVersion ?? '');
+      const kind = await this.deps.discovery.find({ group, version, kind: typed.kind ?? '' });
+      const place = kind.namespaced ? (typed.metadata.namespace ?? (namespace || 'default')) : '';
+      const live = await this.live(kind, place, typed.metadata.name ?? '');
+      const { object, overridden } = onLive(typed, live, opened);
+      if (!force) conflicts.push(...overridden.map((text) => `${typed.kind} ${typed.metadata.name}: ${text}`));
       try {
         steps.push({
           object,
@@ -61,13 +74,16 @@ export class Manifests {
         conflicts.push(error.message);
       }
     }
-    return { steps, conflicts };
+    return { steps, conflicts, isForced: force };
   }
 
   /** Applies the steps in the manifest's order, and stops at the first failure. */
   async apply(steps: readonly Step[], force: boolean): Promise<void> {
     for (const step of steps) {
       try {
+        // Only what the user has seen is taken over.
+        const now = force ? await this.live(step.kind, step.namespace, step.object.metadata.name ?? '') : undefined;
+        if (now && (!step.live || wantedOf(now) !== wantedOf(step.live))) throw new Error(OVERTAKEN);
         await this.send(step, force, false);
       } catch (error) {
         throw failureAt(step.object, error);
@@ -102,8 +118,7 @@ export class Manifests {
       } catch (error) {
         if (!(error instanceof ApiFailure) || error.code !== 409) throw error;
         live = await api.json<KubeObject>(path.replace(/\?.*/, ''));
-        if (wantedOf(live) !== wantedOf(seen))
-          throw new Error('someone else has changed it: review the changes again', { cause: error });
+        if (wantedOf(live) !== wantedOf(seen)) throw new Error(OVERTAKEN, { cause: error });
       }
     }
   }
@@ -129,6 +144,20 @@ export class Manifests {
       body: object,
     });
   }
+}
+
+/** What to send for a whole object, and the changes of others that this would undo. */
+function onLive(typed: KubeObject, live: KubeObject | undefined, opened: readonly KubeObject[]) {
+  const { uid, name, resourceVersion } = typed.metadata;
+  if (uid === undefined || !live) return { object: typed, overridden: [] };
+  const base = opened.find(({ metadata }) => metadata.uid === uid && metadata.name === name);
+  if (!base) {
+    const isStale = resourceVersion !== undefined && resourceVersion !== live.metadata.resourceVersion;
+    return { object: typed, overridden: isStale ? ['it has changed since this text was copied'] : [] };
+  }
+  const { value, conflicts } = withEdit(base, typed, JSON.parse(wantedOf(live)));
+  const overridden = conflicts.map((path) => `${path} has changed since you opened it`);
+  return { object: value as KubeObject, overridden };
 }
 
 const makes =

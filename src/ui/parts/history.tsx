@@ -119,7 +119,7 @@ function Moment({
   readonly change: Change;
   readonly before: Change | undefined;
 }): JSX.Element {
-  const { api, router, draft } = useApp();
+  const { api, router, draft, opened } = useApp();
   const documents = useDocuments();
   const [states, setStates] = useState<readonly [KubeObject | undefined, KubeObject | undefined] | undefined>(
     undefined,
@@ -159,6 +159,7 @@ function Moment({
           <button
             type="button"
             onClick={() => {
+              opened.value = '';
               draft.value = documents && states?.[1] ? documents.draftOf(states[1]) : '';
               router.go('#/apply');
             }}

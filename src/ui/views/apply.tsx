@@ -2,14 +2,14 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { useApp } from '../app.js';
-import { Manifests, type Rehearsal, type Step } from '../net/manifests.js';
+import { Manifests, type Rehearsal } from '../net/manifests.js';
 import { Diff } from '../parts/diff.js';
 import { Failure } from '../parts/failure.js';
 import { useDocuments } from '../parts/lazy.js';
 
 export function Apply(): JSX.Element {
   const app = useApp();
-  const { draft, namespace, dialogue, api, discovery } = app;
+  const { draft, opened, namespace, dialogue, api, discovery } = app;
   const documents = useDocuments();
   const [rehearsal, setRehearsal] = useState<Rehearsal | undefined>(undefined);
   const [failure, setFailure] = useState<unknown>(undefined);
@@ -30,7 +30,8 @@ export function Apply(): JSX.Element {
     setBusy(true);
     setFailure(undefined);
     try {
-      setRehearsal(await manifests.rehearse(documents.objectsOf(draft.value), namespace.value, force));
+      const [objects, before] = [documents.objectsOf(draft.value), documents.objectsOf(opened.value)];
+      setRehearsal(await manifests.rehearse(objects, namespace.value, force, before));
     } catch (error) {
       setRehearsal(undefined);
       setFailure(error);
@@ -38,14 +39,17 @@ export function Apply(): JSX.Element {
       setBusy(false);
     }
   };
-  const apply = async (steps: readonly Step[]) => {
+  const apply = async ({ steps, isForced }: Rehearsal) => {
+    const text = draft.value;
     setBusy(true);
-    // What it takes over has been shown.
     const done = await dialogue.act(`${steps.length} object${steps.length === 1 ? '' : 's'} applied`, () =>
-      manifests.apply(steps, true),
+      manifests.apply(steps, isForced),
     );
     setBusy(false);
-    if (done) setRehearsal(undefined);
+    if (!done) return;
+    setRehearsal(undefined);
+    // The next edit of this text begins here.
+    if (opened.value !== '') opened.value = text;
   };
 
   return (
@@ -91,7 +95,7 @@ export function Apply(): JSX.Element {
         <Changes
           rehearsal={rehearsal}
           busy={busy}
-          onApply={() => void apply(rehearsal.steps)}
+          onApply={() => void apply(rehearsal)}
           onForce={() => void rehearse(true)}
         />
       ) : undefined}
@@ -128,8 +132,8 @@ function Changes({
     );
   const shown = steps.map((step) => ({
     step,
-    before: step.live ? documents.yamlOf(step.live) : '',
-    after: documents.yamlOf(step.result),
+    before: step.live ? documents.draftOf(step.live) : '',
+    after: documents.draftOf(step.result),
   }));
   const changed = shown.filter(({ before, after }) => before !== after);
   return (

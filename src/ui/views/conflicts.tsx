@@ -91,6 +91,7 @@ function Shown({ conflict }: { readonly conflict: ListedConflict }): JSX.Element
     });
   };
   const bringBack = (value: unknown) => {
+    app.opened.value = '';
     app.draft.value = documents?.draftOf(value as KubeObject) ?? '';
     app.router.go('#/apply');
   };

@@ -193,7 +193,7 @@ function OneObject({
     await app.dialogue.act(`${name} is being deleted`, () => app.api.json(path, { method: 'DELETE' }));
   };
   const edit = () => {
-    app.draft.value = documents && object ? documents.draftOf(object) : '';
+    app.draft.value = app.opened.value = documents && object ? documents.draftOf(object) : '';
     app.router.go('#/apply');
   };
   return (
