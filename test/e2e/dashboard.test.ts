@@ -315,13 +315,34 @@ describe('the dashboard', function () {
     await assertAccessible(page, 'the trash');
   });
 
-  it('shows the load of nodes, and drains one', async () => {
+  it('shows the load of nodes, and drains one, until it is uncordoned or its pods are gone', async () => {
+    const overrides = JSON.stringify({ spec: { nodeName: 'h3', terminationGracePeriodSeconds: 2 } });
+    await cluster.kubectlMust(1, [
+      'run',
+      'guarded',
+      '--image=busybox:1.36',
+      '--overrides',
+      overrides,
+      '--',
+      'sleep',
+      '999',
+    ]);
+    await cluster.kubectlMust(1, ['wait', 'pod/guarded', '--for=condition=Ready', '--timeout=50s']);
+    await cluster.kubectlMust(1, ['create', 'pdb', 'guarded', '--selector=run=guarded', '--min-available=1']);
     await view('Nodes');
     await row(/^h3.*of/).waitFor();
     await row(/^h3/).getByRole('link').click();
     await button('Drain').click();
     await confirm('Drain');
+    await page.getByText(/Draining h3, 1 left\. guarded: .*disruption budget/).waitFor({ timeout: 30_000 });
+    await button('Uncordon').click();
+    await page.getByText('the drain has ended, because h3 takes pods again').waitFor();
+    await cluster.kubectlMust(1, ['delete', 'pdb', 'guarded']);
+    await button('Drain').click();
+    await page.getByRole('dialog').getByText('No controller will recreate these: guarded').waitFor();
+    await confirm('Drain');
     await page.getByText('h3 is drained').waitFor({ timeout: 30_000 });
+    assert.equal(await cluster.kubectlMust(1, ['get', 'pods', '--field-selector=spec.nodeName=h3', '-o', 'name']), '');
     await assertAccessible(page, 'a node');
     await button('Uncordon').click();
     await button('Cordon').waitFor();

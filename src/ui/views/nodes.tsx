@@ -10,7 +10,7 @@ import { pathOf } from '../model/kinds.js';
 import type { Tone } from '../model/pod-state.js';
 import { bytesText } from '../../base/bytes-text.js';
 import { bytesOf, cpuOf, cpuText } from '../model/quantities.js';
-import { ApiFailure } from '../net/api.js';
+import { drainNode } from '../net/drain.js';
 import { Detail, Missing } from '../parts/detail.js';
 import { Events } from '../parts/events.js';
 import { ListPage, useFilter } from '../parts/list-page.js';
@@ -212,29 +212,6 @@ const cordon = ({ api }: App, name: string, unschedulable: boolean): Promise<unk
     body: { spec: { unschedulable } },
   });
 
-/** A budget that forbids an eviction now may allow it soon. */
-const EVICT_AGAIN_MS = 5_000;
-const DRAIN_MS = 10 * 60_000;
-
-async function evict({ api, clock }: App, { metadata }: Stored<Pod>): Promise<void> {
-  const { namespace, name } = metadata;
-  const deadlineMs = clock.nowMs() + DRAIN_MS;
-  for (;;) {
-    try {
-      await api.json(pathOf(PODS, namespace, name, 'eviction'), {
-        method: 'POST',
-        body: { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { namespace, name } },
-      });
-      return;
-    } catch (error) {
-      const code = error instanceof ApiFailure ? error.code : 0;
-      if (code === 404) return;
-      if (code !== 429 || clock.nowMs() > deadlineMs) throw error;
-      await clock.sleep(EVICT_AGAIN_MS);
-    }
-  }
-}
-
 function Actions({ row }: { readonly row: Row }): JSX.Element {
   const app = useApp();
   const { dialogue } = app;
@@ -248,12 +225,19 @@ function Actions({ row }: { readonly row: Row }): JSX.Element {
       `It takes no new pods, and ${leaving.length} of its pods are started elsewhere${daemons > 0 ? `; ${daemons} of DaemonSets stay` : ''}.`,
       ...(lost.length > 0 ? [`No controller will recreate these: ${names(lost)}.`] : []),
       ...(scratch.length > 0 ? [`What these keep in emptyDir volumes is lost: ${names(scratch)}.`] : []),
+      'Keep this page open until it says that the node is drained. Uncordon ends the drain.',
     ];
     if (!(await dialogue.ask(`Drain ${name}?`, text, 'Drain'))) return;
     await dialogue.act(`${name} is drained`, async () => {
       await cordon(app, name, true);
-      dialogue.tell(`${leaving.length} pods leave ${name}`);
-      await Promise.all(leaving.map((pod) => evict(app, pod)));
+      // A pod may have come while the question was open, and those that are stopping count too.
+      const query = new URLSearchParams({ fieldSelector: `spec.nodeName=${name}` });
+      const { items } = await app.api.json<{ items: Stored<Pod>[] }>(`${pathOf(PODS, '')}?${query}`);
+      const now = drainPlan(items);
+      const isConfirmed = (pod: Pod) => leaving.some(({ metadata }) => metadata.uid === pod.metadata.uid);
+      if (![...now.lost, ...now.scratch].every(isConfirmed))
+        throw new Error(`${name} has got pods whose data a drain would lose: drain it again to see them`);
+      await drainNode(app, name, [...now.evict, ...items.filter(({ metadata }) => metadata.deletionTimestamp)]);
     });
   };
   return (
