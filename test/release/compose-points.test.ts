@@ -226,6 +226,7 @@ describe('three databases and a bad migration', function () {
       assert.equal(code, victim === 'agent' ? 0 : null, output);
       await until('it is finished', () => kubectl('wait', 'project/shop', '--for=condition=Ready', '--timeout=30s'));
       await have(rows - 1);
+      await until('no point is on its way', () => skein('rewind', '-p', 'shop', '--undo', '--dry-run'));
       await skein('rewind', '-p', 'shop', '--undo', '--yes');
       await have(rows);
     }

@@ -9,6 +9,8 @@ import { trashSource } from './trash.js';
 
 /** On a claim or its StorageClass: `true`, `false`, or some of `updates=3,scheduled=9,keep=24h`. */
 export const POINTS = 'volumes.skein.dev/points';
+/** On a claim: the time of its last rewind, in milliseconds. The point of that time has what the rewind replaced. */
+export const REWOUND = 'volumes.skein.dev/rewound';
 
 export const PROJECT_DATA_PATH = '/skein/v1/project-data';
 
@@ -59,6 +61,7 @@ export interface ClaimPoints {
   readonly uid: string;
   readonly createdMs: number;
   readonly project?: string | undefined;
+  readonly rewoundMs?: number | undefined;
   /** The node that has the volume. Claims on one node have points of one instant, unless they are shared over NFS. */
   readonly node?: string | undefined;
   readonly isShared?: boolean;

@@ -1,6 +1,7 @@
 /**
  * Brings the points of a volume to the machines with its copies. A point travels as its difference from the newest
- * snapshot that both have, and only once that snapshot descends from it.
+ * snapshot that both have, and only once that snapshot descends from it. A volume may move before the point of a rewind
+ * has arrived, so a full peer with a copy passes those on too.
  */
 import type { Readable } from 'node:stream';
 import { isReady } from '../../api/readiness.js';
@@ -75,11 +76,13 @@ export class PointCopies {
   private async sendTo(target: string, volume: string, only: readonly Point[] | undefined): Promise<Spread> {
     const { calls, clock, has, points, snapshotsOf } = this.deps;
     const { signal } = this.stopped;
-    if (!(await has(volume))) return 'failed';
+    const isWriter = await has(volume);
+    const offered = (only ?? (await points.of(volume))).filter(({ cause }) => isWriter || cause === 'rewind');
+    if (!isWriter && offered.length === 0) return 'failed';
     const ask = <T>(work: (signal: AbortSignal) => Promise<T>) => withTimeout(clock, ASK_MS, work);
     const there = await ask((asking) => calls.call(target, 'points.names', { volume }, { signal: asking }));
     const isWanted = ({ cause }: Point) => cause !== 'scheduled' || !there.includes(UNSCHEDULED);
-    const missing = (only ?? (await points.of(volume))).filter((one) => isWanted(one) && !there.includes(nameOf(one)));
+    const missing = offered.filter((one) => isWanted(one) && !there.includes(nameOf(one)));
     let isComplete = true;
     for (const point of missing.toReversed()) {
       const theirs = await ask((asking) => new CopyTransport(calls).list(target, volume, asking));
@@ -91,6 +94,8 @@ export class PointCopies {
       if (data) await calls.call(target, 'points.receive', { volume, point: nameOf(point) }, { data, signal });
       else isComplete = false;
     }
+    // The copy may become the writer, and then has more to send.
+    if (!isWriter) return 'failed';
     return isComplete ? 'done' : 'early';
   }
 
@@ -110,7 +115,8 @@ export class PointCopies {
     const point = parsePoint(name);
     const object = volumes.get('', volume);
     if (point?.volume !== volume) throw new Refused(`${name} is not a point of ${volume}`);
-    if (!object || isBeingReclaimed(object) || (await has(volume)))
+    const isForWriters = isTrusted && point.cause === 'rewind';
+    if (!object || isBeingReclaimed(object) || (!isForWriters && (await has(volume))))
       throw new Refused(`node ${this.node} takes no points of ${volume}`);
     const present = await points.of(volume);
     if (present.length >= MAX_POINTS_OF_VOLUME || present.some(({ atMs }) => atMs === point.atMs))

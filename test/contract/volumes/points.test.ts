@@ -108,6 +108,24 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.deepEqual(await a.trashed(), ['Rewound: second']);
   });
 
+  it('follow a volume that has moved without the point of its rewind', async () => {
+    await begin();
+    const point = await take(a);
+    await a.write('second');
+    await a.endPod();
+    const atMs = site.clock.nowMs() + 1;
+    await rewind(a, point, atMs);
+    await released();
+    await b.startPod();
+    await b.volumes.points.disk.erase((await b.volumes.points.of('data')).find((one) => one.atMs === atMs)!);
+    await a.reboot();
+    await site.until('b has it again', async () => (await timesOn(b)).includes(atMs));
+    await b.endPod();
+    await site.pass(250);
+    await rewind(b, atMs);
+    assert.equal(await b.read(), 'second');
+  });
+
   it('survive the loss of the writer, except those with writes that were lost', async () => {
     await begin();
     const kept = await take(a);

@@ -72,6 +72,14 @@ describe('the points of a rewind', () => {
     assert.equal(chosen([db, claim('wal', [point(28, 'rewind')])], { type: 'undo' }), 'db@30');
   });
 
+  it('of an undo are those of all volumes that were rewound, and never those of an earlier rewind', () => {
+    const db = claim('db', [point(20, 'rewind'), point(30, 'rewind')], { rewoundMs: 30 });
+    const wal = (rewoundMs: number) => claim('wal', [point(20, 'rewind')], { rewoundMs });
+    assert.equal(chosen([db, wal(20)], { type: 'undo' }), 'db@30');
+    for (const claims of [[db, wal(30)], [wal(30)]])
+      assert.match(chosen(claims, { type: 'undo' }), /^the data that the rewind of wal replaced is not on its machine/);
+  });
+
   it('are named by a duration, or by a time with or without its fraction', () => {
     assert.deepEqual(['20m', '1970-01-01T00:00:05.250Z', '1970-01-01T01:00:05+01:00'].map(wishOf), [
       { agoMs: 1_200_000 },

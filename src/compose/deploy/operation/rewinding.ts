@@ -10,7 +10,8 @@
  * | `rewound` | the workloads start | the data stays rewound |
  */
 import { ApiError } from '../../../api/errors.js';
-import { pointText, type DataOutcome } from '../../../api/storage/points.js';
+import { PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
+import { pointText, REWOUND, type DataOutcome } from '../../../api/storage/points.js';
 import { errorText } from '../../../base/log.js';
 import { printable } from '../../../base/printable.js';
 import { DeployError, ReportedError } from '../environment.js';
@@ -48,6 +49,8 @@ async function rewindVolumes(session: OperationSession, work: RewindWork): Promi
     const { failures, uncopied } = await unlessCancelled(session, call);
     if (failures.length > 0 && attempt < ATTEMPTS) continue;
     if (failures.length > 0) throw new DeployError(failures.map((one) => `cannot rewind ${printable(one)}`).join('\n'));
+    const note = { metadata: { annotations: { [REWOUND]: `${atMs}` } } };
+    for (const { claim: name } of targets) await client.patch({ metadata: { name } }, note, PERSISTENTVOLUMECLAIMS);
     await journal.advance({ phase: 'rewound' });
     for (const { claim, toMs } of targets)
       report.progress(`volume ${printable(claim)}: rewound to ${pointText(toMs)}\n`);

@@ -32,6 +32,8 @@ export function deployedMark(last: Version | undefined, existing: readonly KubeO
   return last && isDeployed ? versionMark(last.time) : '';
 }
 
+const ELSEWHERE = 'is not on its machine: try again in a minute, or see skein volume trash list';
+
 /** The points of one place are taken together. */
 const placeOf = ({ claim, node, isShared }: ClaimPoints) => (isShared ? `/${claim}` : node);
 const has = ({ points }: ClaimPoints, instant: number) => points.some(({ atMs }) => atMs === instant);
@@ -39,7 +41,7 @@ const isExpected = ({ createdMs, points, refusal, isCopy }: ClaimPoints, instant
   createdMs <= instant && (points.length > 0 || isCopy === true || refusal === undefined);
 const isWhole = (claims: readonly ClaimPoints[], instant: number) =>
   claims.every((one) => has(one, instant) || !isExpected(one, instant));
-const newestFirst = (points: readonly ListedPoint[]) =>
+const newestFirst = (points: readonly Pick<ListedPoint, 'atMs'>[]) =>
   [...new Set(points.map(({ atMs }) => atMs))].sort((a, b) => b - a);
 
 /**
@@ -63,7 +65,8 @@ function instantsOf(claims: readonly ClaimPoints[], moment: Moment): number[] {
     if (moment.type === 'version') return version === moment.mark;
     return moment.type === 'time' ? atMs <= moment.atMs : atMs === moment.atMs;
   }
-  return newestFirst(claims.flatMap(({ points }) => points.filter(fits)));
+  const rewinds = claims.flatMap(({ rewoundMs: atMs }) => (moment.type === 'undo' && atMs ? { atMs } : []));
+  return newestFirst([...rewinds, ...claims.flatMap(({ points }) => points.filter(fits))]);
 }
 
 function absenceText(claims: readonly ClaimPoints[], moment: Moment): string {
@@ -100,8 +103,9 @@ export function choosePoints(claims: readonly ClaimPoints[], moment: Moment, isN
     const toMs = timeFor(one, claims, instant);
     const why = createdMs > instant ? 'it did not exist then' : isExpected(one, instant) ? undefined : refusal;
     if (toMs !== undefined) targets.push({ claim, uid, toMs, ...(one.isCopy && { isCopy: true }) });
-    else if (moment.type === 'undo') continue;
-    else if (why !== undefined && !isNamed) warnings.push(`the volume ${claim} stays as it is: ${why}`);
+    else if (moment.type === 'undo') {
+      if (one.rewoundMs === instant) refusals.push(`the data that the rewind of ${claim} replaced ${ELSEWHERE}`);
+    } else if (why !== undefined && !isNamed) warnings.push(`the volume ${claim} stays as it is: ${why}`);
     else {
       const advice = isNamed ? '' : '; to rewind only some volumes, name them in skein rewind';
       refusals.push(`the volume ${claim} has no point of ${pointText(instant)}${advice}`);

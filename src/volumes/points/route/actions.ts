@@ -14,7 +14,7 @@ import {
 import { PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
 import { PROJECT_LABEL } from '../../../api/skein/compose-labels.js';
 import { ANNOTATION, annotationOf, requestOf } from '../../../api/storage/claims.js';
-import { POINT_CAUSES, pointSource, type ClaimPoints, type DataAction } from '../../../api/storage/points.js';
+import { POINT_CAUSES, REWOUND, pointSource, type ClaimPoints, type DataAction } from '../../../api/storage/points.js';
 import type { NamespacePoints, RewindTarget } from '../../../api/storage/points.js';
 import { trashIdOf } from '../../../api/storage/trash.js';
 import { withTimeout } from '../../../base/timeout.js';
@@ -77,12 +77,13 @@ async function listPoints(scope: Scope, withSizes: boolean): Promise<NamespacePo
   });
   const answers = new Map(await Promise.all(lists));
   const claims = located.map(({ claim: { metadata }, place, refusal }): ClaimPoints => {
-    const { name: claim, uid, creationTimestamp = '', labels } = metadata;
+    const { name: claim, uid, creationTimestamp = '', labels, annotations } = metadata;
     const known = {
       claim,
       uid,
       createdMs: Date.parse(creationTimestamp),
       project: labels?.[PROJECT_LABEL],
+      rewoundMs: /^\d{1,15}$/.test(annotations?.[REWOUND] ?? '') ? Number(annotations?.[REWOUND]) : undefined,
       points: [],
     };
     const answer = place && answers.get(place.node);
