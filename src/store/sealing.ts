@@ -17,7 +17,7 @@ const SEALED = 0xe5;
 const NONCE = 12;
 const TAG = 16;
 const HEAD = 1 + NONCE + TAG;
-/** What builds without keys read of the note: a format that they do not know. */
+/** Builds without keys do not know this format. Those that do, refuse the field `sealed`. */
 const GUARD_FORMAT = 2;
 
 interface Guard {

@@ -310,6 +310,7 @@ export class ReplicaStorage {
 /** Throws `UnreadableData`, or {@link WrongFormat}. */
 export function readMeta(bytes: Uint8Array, known: VersionRange = FORMATS): StoredMeta {
   const { format, ...meta } = unseal(bytes, META_FORMAT) as Omit<StoredMeta, 'level'> & { format: number };
+  if ('sealed' in meta) throw new WrongFormat('the store is encrypted, and was opened without its store.key');
   if (!isWithin(format, known)) throw new WrongFormat(wrongFormatText(format, known));
   return { ...meta, level: format };
 }
