@@ -75,6 +75,6 @@ describe('a warning about data or exposure', function () {
       .flatMap((folder) => readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((one) => join(folder, one)))
       .filter((path) => path.endsWith('.ts') && /Warning about|` about \$/.test(readFileSync(path, 'utf8')));
     // A rewind prints them above its own question.
-    assert.deepEqual(printing.sort(), ['src/compose/deploy/rewind.ts', 'src/compose/warnings.ts']);
+    assert.deepEqual(printing.sort(), ['src/compose/deploy/commands/rewind.ts', 'src/compose/warnings.ts']);
   });
 });

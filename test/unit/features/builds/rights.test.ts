@@ -13,7 +13,7 @@ describe('the rights of a build', () => {
   const runner = { metadata: { labels: { 'git.skein.dev/runner': 'shop' } } };
   const get = ({ name }: { name: string }) => (name === 'ada' ? account : name === 'git-shop' ? runner : undefined);
   const rights = (who: string, isAdmin = false) => {
-    const call = { rest: 'node', userName: `system:serviceaccount:${who}`, isAllowed: () => isAdmin };
+    const call = { rest: 'node', user: { name: `system:serviceaccount:${who}`, groups: [] }, isAllowed: () => isAdmin };
     return buildRightsIn(JSON.stringify(rightsOf({ get } as never, call)));
   };
 
