@@ -105,7 +105,7 @@ describe('facts that an agent publishes', function () {
     const status = { nodeInfo: { kubeletVersion: 'v1.36.4+skein.0.4.0' } };
     await api.call('POST', '/api/v1/nodes', { metadata: { name: 'attic' }, status });
     const upgrade = () => first.skein(MAIN, 'upgrade', MAIN);
-    await assert.rejects(upgrade(), /upgrade attic \(0\.4\.0\) to 0\.5\.0 first.*nothing was changed/);
+    await assert.rejects(upgrade(), /upgrade attic to 0\.5\.0 first.*nothing was changed/);
     await first.skein(MAIN, 'delete', 'node', 'attic');
     await assert.rejects(upgrade(), /is not a service made by `skein install`/);
   });

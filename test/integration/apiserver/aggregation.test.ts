@@ -86,7 +86,7 @@ describe('aggregated API servers', function () {
 
   it('are told by the front proxy who asks, and never by the client', async () => {
     const answer = await send('GET', `${ROOT}/namespaces/wardle/flunders?limit=7`, {
-      'Impersonate-User': 'zoë',
+      'Impersonate-User': Buffer.from('zoë').toString('latin1'),
       'Impersonate-Group': 'system:masters',
       'Impersonate-Extra-example.com%2Fscope': 'all',
       'X-Remote-User': 'mallory',
