@@ -140,7 +140,8 @@ export function nextRegistry(
   if (former && !voters.includes(former.id) && !isBack) {
     return displace({ ...registry, peers: peers.filter((peer) => peer !== former) }, former.id);
   }
-  const newest = formatsOf(newcomer)?.newest ?? FIRST_FORMAT;
+  // A voter has read the log, so it knows the level even if it has just disconnected.
+  const newest = formatsOf(newcomer)?.newest ?? levelOf(registry);
   const witness = isWitness?.(newcomer) ? ({ witness: true } as const) : {};
   // The newcomer is assumed to match this peer until it reports otherwise, so that a join does not briefly disable
   // features.
