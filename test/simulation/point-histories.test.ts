@@ -7,7 +7,7 @@ import { historyCount } from '../support/history-count.js';
 import { runPointHistory } from './volume-history.js';
 
 const { SEED, FIRST = '1' } = process.env;
-const [first, count] = SEED ? [Number(SEED), 1] : [Number(FIRST), historyCount(100)];
+const [first, count] = SEED ? [Number(SEED), 1] : [Number(FIRST), historyCount(125)];
 /** Without these the histories would prove little. */
 const OUTCOMES = ['point copied', 'rewound', 'rewound to a point of another writer', 'stale point gone'];
 

@@ -9,6 +9,7 @@ import type { Stored } from '../../src/api/object.js';
 import { LEASES, NODES } from '../../src/api/resource.js';
 import type { Node } from '../../src/api/types/core-v1.js';
 import { CA_ANNOTATION } from '../../src/api/workers/nodes.js';
+import { FORMATS } from '../../src/api/formats.js';
 import { workerIdOfKey, type FeedInfo, type Layer, type WorkerJoinReply } from '../../src/api/workers/protocol.js';
 import type { Clock } from '../../src/base/clock.js';
 import { noMetrics } from '../../src/base/metrics.js';
@@ -147,7 +148,7 @@ export class SimWorker {
       dial: (server) =>
         new SimWorkerConnection({ ...routeTo(server), worker: { ...self, ...identity } }) as unknown as HttpClient,
       servers: () => [...identity.servers, identity.joinedAt],
-      hello: () => ({ digests: mirror.digests }),
+      hello: () => ({ digests: mirror.digests, formats: [FORMATS.oldest, FORMATS.newest] }),
       onMessage: (message) => {
         mirror.apply(message);
         if (message.type === 'info') credentials.follow(message);

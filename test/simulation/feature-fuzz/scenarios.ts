@@ -38,6 +38,8 @@ import { readRotation } from '../../../src/features/rotation/record.js';
 import { Shutdown } from '../../../src/features/shutdown/sequence.js';
 import { Sleeper } from '../../../src/features/sleep/sleeper.js';
 import { describedServices } from '../../../src/features/workers/peer/described-services.js';
+import { migrateObjects } from '../../../src/migrations/objects.js';
+import { MIGRATIONS } from '../../../src/migrations/table.js';
 import { FakeSleepKernel } from '../../simulator/fake-sleep-kernel.js';
 import { SimNodeCalls } from '../../simulator/sim-node-calls.js';
 import { withSkippedTime } from '../../simulator/sim-node.js';
@@ -274,6 +276,18 @@ function reboots(world: FeatureWorld): Scenario {
   };
 }
 
+const levels = (world: FeatureWorld): Scenario => ({
+  async act() {
+    const { client } = world.agent;
+    for (const { load } of MIGRATIONS) {
+      const { objects } = await load();
+      if (!objects) continue;
+      await world.finish(migrateObjects(client, objects));
+      assert.equal(await world.finish(migrateObjects(client, objects)), 0);
+    }
+  },
+});
+
 const rotation = (world: FeatureWorld): Scenario => ({
   async act() {
     const coordinator = await world.finish(world.agent.rotation?.coordinator() ?? assert.fail('no rotation'));
@@ -338,6 +352,7 @@ export const SCENARIOS = {
   sleep,
   registry,
   rebalancing,
+  levels,
   rotation,
   federation,
   reboots,
