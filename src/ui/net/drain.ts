@@ -42,6 +42,7 @@ export async function drainNode({ api, clock, dialogue }: Deps, node: string, po
     const text = waits.find(Boolean);
     if (text === undefined) return;
     if (clock.nowMs() > deadlineMs) throw new Error(`${node} is not drained: ${text}`);
-    if (text !== said) dialogue.tell(`Draining ${node}, ${left.length} left. ${(said = text)}`);
+    const notice = `Draining ${node}, ${left.length} left. ${text}`;
+    if (notice !== said) dialogue.tell((said = notice));
   }
 }
