@@ -334,7 +334,10 @@ describe('the dashboard', function () {
     await row(/^h3/).getByRole('link').click();
     await button('Drain').click();
     await confirm('Drain');
-    await page.getByText(/Draining h3, 1 left\. guarded: .*disruption budget/).waitFor({ timeout: 30_000 });
+    await page
+      .getByText(/Draining h3, 1 left\. guarded: .*disruption budget/)
+      .first()
+      .waitFor({ timeout: 30_000 });
     await button('Uncordon').click();
     await page.getByText('the drain has ended, because h3 takes pods again').waitFor();
     await cluster.kubectlMust(1, ['delete', 'pdb', 'guarded']);
