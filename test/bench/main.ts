@@ -4,6 +4,7 @@ import { parseArgs } from 'node:util';
 import { noHostsReason } from '../e2e/harness/lab.js';
 import { benchAgainst, resolveCommit } from './against.js';
 import type { Bench, Context, Figure } from './bench.js';
+import { commands } from './commands.js';
 import { deploy } from './deploy.js';
 import { failover } from './failover.js';
 import { growth } from './growth.js';
@@ -50,6 +51,7 @@ const BENCHES: readonly Bench[] = [
   ...rest,
   link,
   deploy,
+  ...commands,
   restart,
   sleep,
   writes,
@@ -84,6 +86,7 @@ ${BENCHES.map(({ name, about }) => `  ${name.padEnd(14)} ${about}`).join('\n')}
   --render FILE     print the tables of the results in FILE instead of measuring
 
 Benchmarks on hosts need root, Docker and no registry; etcd is measured where it is installed (Debian: etcd-server).
+The benchmark compose needs Docker Compose: DOCKER_COMPOSE names its program (docker-compose).
 SKEIN_E2E_LAB names the lab they make (bench).
 The benchmarks rest-* wait for SKEIN_BENCH_SETTLE_SECONDS (40), and then count for SKEIN_BENCH_REST_SECONDS (60).
 Only 300 s or more include the status that each node writes every 5 minutes.

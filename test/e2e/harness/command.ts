@@ -11,6 +11,7 @@ export interface Result {
 
 export interface RunOptions {
   readonly input?: string;
+  readonly cwd?: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly timeoutMs?: number;
 }
@@ -18,7 +19,7 @@ export interface RunOptions {
 /** Runs a program to its end; it is killed (and has the code 124) when it takes longer than 60 s or as told. */
 export async function run(program: string, args: readonly string[], options: RunOptions = {}): Promise<Result> {
   const start = performance.now();
-  const child = spawn(program, args, { env: { ...process.env, ...options.env }, stdio: 'pipe' });
+  const child = spawn(program, args, { cwd: options.cwd, env: { ...process.env, ...options.env }, stdio: 'pipe' });
   let late = false;
   const timer = setTimeout(() => {
     late = true;
