@@ -5,7 +5,7 @@
 // is at the same path under `bundle/` as under `src/`.
 import { createHash } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { buildUi } from '../build-ui.mjs';
@@ -134,10 +134,50 @@ const { metafile } = await build({
   },
   plugins: [ownModules, besides, lazyHttp],
 });
+
+/** The script of src/cli/everyday.ts: a function of its own URL, in ASCII, without the other commands. */
+const everyday = /EVERYDAY =\s+'([^']+)'/.exec(readFileSync(join(source, 'cli/everyday.ts'), 'utf8'))[1].split(' ');
+const onlyEveryday = {
+  name: 'only-everyday',
+  setup({ onLoad, onResolve }) {
+    onResolve({ filter: /^\.\/commands\// }, ({ path }) =>
+      everyday.includes(basename(path, '.js')) ? undefined : { path, namespace: 'empty' },
+    );
+    onLoad({ filter: /\/(yaml|web-sockets)\.ts$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replaceAll('createRequire(import.meta.url)', 'require'),
+      loader: 'ts',
+    }));
+  },
+};
+const { metafile: ofEveryday } = await build({
+  ...options,
+  entryPoints: [{ in: join(source, 'cli/start.ts'), out: 'cli/everyday' }],
+  outExtension: { '.js': '.cjs' },
+  sourcemap: 'external',
+  sourcesContent: false,
+  format: 'cjs',
+  supported: { 'dynamic-import': false },
+  define: { [HERE]: '$url' },
+  banner: {
+    js: [
+      `(function($url){'use strict';const require=process.getBuiltinModule('module').createRequire($url),`,
+      `SKEIN_BUNDLE=require('node:url').fileURLToPath(new URL('..',$url));`,
+    ].join(''),
+  },
+  footer: { js: '})' },
+  plugins: [onlyEveryday, ownModules, besides],
+});
+// esbuild leaves other characters in regular expressions.
+const script = join(target, 'cli/everyday.cjs');
+const escaped = (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`;
+writeFileSync(script, readFileSync(script, 'utf8').replaceAll(/[\u0080-\uffff]/g, escaped));
+
 // The source maps are not shipped. scripts/test reads them to learn which source a test has run.
 const maps = join(root, 'dist/source-maps');
 rmSync(maps, { recursive: true, force: true });
-for (const file of Object.keys(metafile.outputs).filter((name) => name.endsWith('.map'))) {
+for (const file of Object.keys({ ...metafile.outputs, ...ofEveryday.outputs }).filter((name) =>
+  name.endsWith('.map'),
+)) {
   cpSync(join(root, file), join(maps, relative('bundle', file)));
   rmSync(join(root, file));
 }

@@ -1,9 +1,9 @@
 /** What went wrong, in the one line that a user sees, worded as kubectl words it. */
 import { ApiError } from '../api/errors.js';
+import { ACCESS_NAMESPACE } from '../api/skein/grants.js';
 import { systemText } from '../base/system-text.js';
 import { isUnreachable, type UnreachableError } from '../client/http-connection.js';
 import { DeployError, ReportedError } from '../compose/deploy/environment.js';
-import { ACCESS_NAMESPACE } from './access/objects.js';
 
 export { systemText };
 

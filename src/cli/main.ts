@@ -11,5 +11,6 @@ if (process.argv.includes('--witness')) {
   restartFrugal();
   saveMemory();
 }
-await import('./start.js');
+const { startEveryday } = await import('./everyday.js');
+if (!startEveryday(process.argv.slice(2))) await import('./start.js');
 export {};

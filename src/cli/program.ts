@@ -3,12 +3,8 @@
  * agent.
  */
 import { Command, CommanderError } from 'commander';
-import { candidates } from './completion.js';
 import { withCommandFirst } from './compose/leading-flags.js';
-import { beginCommand } from './connection.js';
 import type { CliContext } from './context.js';
-import { CliError, describeFailure, SilentExit, UsageError } from './failure.js';
-import { runKubectl } from './kubectl.js';
 import { packageVersion } from '../platform/host/package-version.js';
 
 /** Adds arguments, options and the action to a command that has its name and summary already. */
@@ -200,10 +196,11 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
 /** Commands that act on this machine's agent or its data. */
 const LINUX_ONLY = ['agent', 'check', 'install', 'reset', 'uninstall', 'restore', 'store'];
 
-function requireLinux([name = '', ...rest]: readonly string[]): void {
+async function requireLinux([name = '', ...rest]: readonly string[]): Promise<void> {
   if (process.platform === 'linux' || !LINUX_ONLY.includes(name)) return;
   if (rest.some((arg) => /^(?:-h$|--help$|--ssh(?:=|$))/.test(arg))) return;
   const remedy = name === 'install' ? 'name a machine with --ssh' : 'run it there';
+  const { CliError } = await import('./failure.js');
   throw new CliError(`skein ${name} acts on a Linux machine of the cluster: ${remedy}`);
 }
 
@@ -215,13 +212,14 @@ export async function run(typed: readonly string[], context: CliContext): Promis
   const args = withCommandFirst(typed);
   try {
     // kubectl where there is none; the same words do the same here.
-    if (args[0] === 'kubectl') return await runKubectl(args.slice(1), context, run);
+    if (args[0] === 'kubectl') return await (await import('./kubectl.js')).runKubectl(args.slice(1), context, run);
     if (args[0] === '__complete') {
       const words = args.slice(1);
+      const { candidates } = await import('./completion.js');
       for (const found of candidates(await buildProgram(words, context), words)) context.stdout.write(`${found}\n`);
       return 0;
     }
-    requireLinux(args);
+    await requireLinux(args);
     const program = await buildProgram(args, context);
     if (args.length === 0) {
       context.stdout.write(program.helpInformation());
@@ -230,25 +228,28 @@ export async function run(typed: readonly string[], context: CliContext): Promis
     await program.parseAsync(args, { from: 'user' });
     return 0;
   } catch (error) {
-    if (error instanceof SilentExit) return error.exitCode;
     if (error instanceof CommanderError && error.exitCode === 0) return 0;
+    const { describeFailure, SilentExit, UsageError } = await import('./failure.js');
+    if (error instanceof SilentExit) return error.exitCode;
     if (context.env['SKEIN_DEBUG'] && error instanceof Error) context.stderr.write(`${traceOf(error)}\n`);
-    const { text, exitCode } = describeFailure(error instanceof CommanderError ? usageOf(error) : error);
+    const { text, exitCode } = describeFailure(
+      error instanceof CommanderError ? new UsageError(usageOf(error)) : error,
+    );
     if (text) context.stderr.write(`${text}\n`);
     return exitCode;
   }
 }
 
-function usageOf(error: CommanderError): UsageError {
-  if (error.code === 'commander.help') return new UsageError('a command is needed; see `skein --help`');
-  return new UsageError(error.message.replace(/^error: /, '').replaceAll('\n', ' '));
+function usageOf(error: CommanderError): string {
+  if (error.code === 'commander.help') return 'a command is needed; see `skein --help`';
+  return error.message.replace(/^error: /, '').replaceAll('\n', ' ');
 }
 
 async function buildProgram(args: readonly string[], context: CliContext): Promise<Command> {
   const program = new Command('skein')
     .description('A peer-to-peer Kubernetes-API cluster: run `skein install` on each machine, and talk to any peer.')
     .exitOverride()
-    .hook('preAction', (_, action) => beginCommand(action.name(), context))
+    .hook('preAction', async (_, action) => (await import('./connection.js')).beginCommand(action.name(), context))
     .showSuggestionAfterError(true)
     .helpOption('-h, --help', 'Show help')
     .commandsGroup(OTHER_COMMANDS)

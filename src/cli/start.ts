@@ -27,8 +27,10 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   else process.exit(error.code === 'EPIPE' ? 0 : 1);
 });
 
-const code = await run(process.argv.slice(2), {
-  stdin: process.stdin,
+const ended = run(process.argv.slice(2), {
+  get stdin() {
+    return process.stdin;
+  },
   stdout: process.stdout,
   stderr: process.stderr,
   env: process.env,
@@ -37,4 +39,4 @@ const code = await run(process.argv.slice(2), {
   onInterrupt,
 });
 // Pipes take their time: leave only when everything is written. Waiting for idle connections would take longer still.
-process.stdout.write('', () => process.stderr.write('', () => process.exit(code)));
+void ended.then((code) => process.stdout.write('', () => process.stderr.write('', () => process.exit(code))));
