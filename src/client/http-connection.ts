@@ -15,7 +15,7 @@ import { request as httpsRequest, Agent as HttpsAgent } from 'node:https';
 import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import type { SecureContext } from 'node:tls';
+import { createSecureContext, type SecureContext } from 'node:tls';
 import { parseJson } from '../base/json.js';
 import { abortReason, type Clock } from '../base/clock.js';
 import { ApiError, timeout, type Status, type StatusReason } from '../api/errors.js';
@@ -31,7 +31,7 @@ export interface HttpConnectionOptions {
   /** PEM of the client certificate, with {@link key}. */
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
-  /** Instead of those three, which are parsed again for each connection. */
+  /** Instead of those three. */
   readonly secureContext?: SecureContext;
   /** Sent with every request. */
   readonly headers?: Readonly<Record<string, string | string[]>>;
@@ -149,6 +149,8 @@ export class HttpConnection {
   private readonly stale = new WeakSet<UnreachableError>();
   /** Failures that came before any byte of the request was sent. */
   private readonly unsent = new WeakSet<UnreachableError>();
+  /** Certificates and keys are parsed once, and not for each connection. */
+  private secureContext: SecureContext | undefined;
   private closings = 0;
   private running = 0;
   /** Requests wait here and not in the HTTP agent's own queue, whose requests would reconnect after {@link close}. */
@@ -322,6 +324,10 @@ export class HttpConnection {
       path: `${prefix}${call.path}${queryText(call.query)}`,
       headers,
       agent: this.agent,
+      ...(this.url.protocol === 'https:' && {
+        secureContext: (this.secureContext ??=
+          this.options.secureContext ?? createSecureContext(tlsOptions(this.options))),
+      }),
     };
   }
 

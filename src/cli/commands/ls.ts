@@ -46,13 +46,14 @@ type Related = Awaited<ReturnType<typeof openListing>>['related'];
 
 /** The objects that give the workloads addresses. */
 async function exposureOf(workloads: readonly WorkloadObject[], related: Related) {
-  return {
-    services: (await related(SERVICES)) ?? [],
-    ingresses: (await related(INGRESSES)) ?? [],
-    nodes: (await related(NODES)) ?? [],
-    pods: workloads.some(hasHostPorts) ? await related(PODS) : undefined,
-    ...(await gatewaySources(related)),
-  };
+  const [services = [], ingresses = [], nodes = [], pods, gateways] = await Promise.all([
+    related(SERVICES),
+    related(INGRESSES),
+    related(NODES),
+    workloads.some(hasHostPorts) ? related(PODS) : undefined,
+    gatewaySources(related),
+  ]);
+  return { services, ingresses, nodes, pods, ...gateways };
 }
 
 async function gatewaySources(related: Related): Promise<GatewaySources> {

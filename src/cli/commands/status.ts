@@ -106,15 +106,18 @@ export function configure(command: Command, context: CliContext): void {
         });
       if (!own) return;
       // A user may be allowed the status alone.
-      const optional = (error: unknown) => {
+      const optional = (error: unknown): undefined => {
         if (!(error instanceof ApiError)) throw error;
       };
-      const network = await client.connection.json<NetworkReport>({ path: NETWORK_PATH }).catch(optional);
-      const protections = (await client.list(PROTECTIONS, { resourceVersion: '0' }).catch(optional))?.items;
-      const uncopied = await uncopiedVolumes(client).catch(optional);
+      const [network, { items: protections } = {}, uncopied, problems] = await Promise.all([
+        client.connection.json<NetworkReport>({ path: NETWORK_PATH }).catch(optional),
+        client.list(PROTECTIONS, { resourceVersion: '0' }).catch(optional),
+        uncopiedVolumes(client).catch(optional),
+        readProblems(client),
+      ]);
       const status = {
         ...own,
-        problems: await readProblems(client),
+        problems,
         ...(network ? { network } : {}),
         ...(protections?.length ? { protections } : {}),
         ...(uncopied?.length ? { uncopiedVolumes: uncopied } : {}),

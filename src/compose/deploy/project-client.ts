@@ -3,6 +3,7 @@
  * deleted.
  */
 import type { Clock } from '../../base/clock.js';
+import { concurrently } from '../../base/concurrently.js';
 import { ApiError, isAlreadyExists, isConflict, isForbidden, isNotFound } from '../../api/errors.js';
 import type { KubeObject, Stored } from '../../api/object.js';
 import * as resources from '../../api/resource.js';
@@ -13,16 +14,17 @@ import { pathOf, type HttpClient } from '../../client/http-client.js';
 import { isUnreachable } from '../../client/http-connection.js';
 import { KINDS, resourceOf, WORKLOADS } from '../translate/kinds.js';
 import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL } from '../translate/names.js';
-import { poll } from '../../base/poll.js';
+import { EAGERLY, poll } from '../../base/poll.js';
 import { printable } from '../../base/printable.js';
 import { DeployError } from './environment.js';
 import { copyImages } from './images/image-copies.js';
 import { MAX_OPERATION_BYTES, PROJECTS_PATH, type OperationCall } from '../../api/skein/projects.js';
 
+/** Requests that do not depend on each other. */
+export const AT_ONCE = 16;
 const FIELD_MANAGER = 'skein-up';
 /** Long enough for the cluster to elect a new sequencer. */
 const RETRY = { attempts: 30, pauseMs: 1_000 };
-export const POLL_MS = 300;
 
 export const isWorkload = ({ kind }: KubeObject): boolean => WORKLOADS.some((one) => one.kind === kind);
 type ClaimOf<T> = T extends Stored ? Stored<PersistentVolumeClaim> : PersistentVolumeClaim;
@@ -42,6 +44,7 @@ const isUnknownPath = (error: unknown) =>
 export class ProjectClient {
   private readonly labelSelector: string;
   private hasAnswered = false;
+  hasWritten = false;
 
   constructor(
     private readonly client: HttpClient,
@@ -217,7 +220,8 @@ export class ProjectClient {
   }
 
   async createNamespace(): Promise<void> {
-    await this.client.create(resources.NAMESPACES, namespaceObject(this.namespace)).catch(unless(isAlreadyExists));
+    const create = () => this.client.create(resources.NAMESPACES, namespaceObject(this.namespace));
+    await this.written(create).catch(unless(isAlreadyExists));
   }
 
   /** Whoever made it. */
@@ -288,7 +292,7 @@ export class ProjectClient {
 
   /** Deletes exactly these objects, not later ones of the same name, and waits until they and their pods are gone. */
   async remove(objects: readonly Stored[], timeoutMs: number): Promise<void> {
-    for (const object of objects) {
+    await concurrently(objects, AT_ONCE, async (object) => {
       const { name, uid } = object.metadata;
       const options = {
         preconditions: { uid },
@@ -297,9 +301,9 @@ export class ProjectClient {
       await this.written(() => this.client.delete(resourceOf(object), this.namespace, name, options)).catch(
         unless((error) => isNotFound(error) || isConflict(error)),
       );
-    }
+    });
     const left = new Set(objects);
-    await poll(this.clock, POLL_MS, timeoutMs, async (isLate) => {
+    await poll(this.clock, EAGERLY, timeoutMs, async (isLate) => {
       for (const object of left) {
         if ((await this.find(object))?.metadata.uid !== object.metadata.uid) left.delete(object);
         else if (isLate())
@@ -318,6 +322,7 @@ export class ProjectClient {
   private written<T>(request: () => Promise<T>): Promise<T> {
     return this.retried(async () => {
       await this.beforeWrite?.();
+      this.hasWritten = true;
       return request();
     });
   }

@@ -3,7 +3,7 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { stripVTControlCharacters } from 'node:util';
 import * as z from 'zod/mini';
-import { poll } from '../../base/poll.js';
+import { EAGERLY, poll } from '../../base/poll.js';
 import { matching } from '../../api/node-calls/fields.js';
 import type { Repository } from '../../api/registry/names.js';
 import { REGISTRY_ROOT } from '../../api/registry/paths.js';
@@ -23,7 +23,7 @@ import { safeSuffix, systemRandom } from '../../base/random.js';
 import { tarOf } from '../../base/tar.js';
 import type { HttpConnection } from '../../client/http-connection.js';
 import type { BuildPlan } from '../build/plan.js';
-import { POLL_MS, type ProjectClient } from '../deploy/project-client.js';
+import { type ProjectClient } from '../deploy/project-client.js';
 import { DeployError } from '../deploy/environment.js';
 import type { KnownLayers } from './archive.js';
 import { pushImage, type Pushed, type PushTarget } from './push.js';
@@ -73,7 +73,7 @@ export function holderOf(namespace: string, { node, memoryBytes, timeoutMs }: Bu
 }
 
 export async function untilRunning(client: ProjectClient, clock: Clock, pod: Pod): Promise<void> {
-  await poll(clock, POLL_MS, START_MS, async (isLate) => {
+  await poll(clock, EAGERLY, START_MS, async (isLate) => {
     const { phase, message, containerStatuses } = ((await client.find(pod)) as Pod | undefined)?.status ?? {};
     if (phase === 'Running') return true;
     if (phase === 'Pending' && !isLate()) return undefined;

@@ -23,7 +23,7 @@ export interface Workload {
 }
 
 /** How long a new pod must stay up before an old one is stopped. */
-const STEADY_SECONDS = 2;
+export const STEADY_SECONDS = 2;
 
 /** Docker's labels hold any text, so those that are shown become annotations. */
 function annotationsOf(draft: Draft, ...fields: Field[]): Record<string, string> {

@@ -2,7 +2,7 @@
  * The pods through which claims get their files. They never start a container. Each lists the claims of services that
  * must share a machine, so the scheduler makes those volumes where the services can run.
  */
-import { poll } from '../../../base/poll.js';
+import { EAGERLY, poll } from '../../../base/poll.js';
 import { INSPECT_IMAGE } from '../../../api/skein/image-settings.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { Clock } from '../../../base/clock.js';
@@ -15,7 +15,7 @@ import { printable } from '../../printers/printable.js';
 import { containersOf, templateOf } from '../../../compose/deploy/plans/changes.js';
 import type { ClaimWatch } from '../../../compose/deploy/operation/claim-watch.js';
 import { inspectionSpec, outcomeOf } from '../../../compose/deploy/images/inspection.js';
-import { isClaim, POLL_MS, type ProjectClient } from '../../../compose/deploy/project-client.js';
+import { isClaim, type ProjectClient } from '../../../compose/deploy/project-client.js';
 
 export interface Receiver {
   readonly pod: Pod;
@@ -76,7 +76,7 @@ export async function startReceivers(
   for (const { pod } of receivers)
     if (!(await client.create(pod)))
       throw new CliError(`an import needs a pod, which you may not create in ${client.namespace}`);
-  return poll(clock, POLL_MS, timeoutMs, async (isLate) => {
+  return poll(clock, EAGERLY, timeoutMs, async (isLate) => {
     await watch.check(plans, (await client.running()).filter(isClaim));
     const pods = await client.pods();
     const live = receivers.map(({ claims, pod: { metadata } }) => {

@@ -12,6 +12,7 @@ import type { HttpClient } from '../../../client/http-client.js';
 import { NoProjectError } from '../../../compose/problems.js';
 import type { Project } from '../../../compose/read/project.js';
 import { child, isEntries } from '../../../compose/read/tree.js';
+import { WORKLOADS } from '../../../compose/translate/kinds.js';
 import { objectName, ONE_OFF_LABEL } from '../../../compose/translate/names.js';
 import { connect } from '../../connection.js';
 import type { CliContext } from '../../context.js';
@@ -42,18 +43,16 @@ export class DeployedProject {
 
   /** The workloads of these services, or of all. Throws if one is not deployed. */
   async workloads(services: readonly string[]): Promise<KubeObject[]> {
-    return workloadsNamed(this.client, await this.client.running(), services);
+    return workloadsNamed(this.client, await this.client.objects(WORKLOADS), services);
   }
 
   /** The replica with this number, counted from 1 in the order of `skein ps`; else the first that is ready. */
   async replica(service: string, index: string | undefined): Promise<{ pod: Pod; container: string }> {
     if (index !== undefined && !/^[1-9]\d{0,8}$/.test(index)) throw new UsageError('--index must be a number from 1');
-    await this.workloads([service]);
+    const [, pods] = await Promise.all([this.workloads([service]), this.client.pods()]);
     const container = objectName(service);
     const statusIn = (pod: Pod) => statusesOf(pod).find(({ name }) => name === container);
-    const replicas = inOrder(await this.client.pods()).filter(
-      (pod) => !isOneOff(pod) && !pod.metadata.deletionTimestamp && statusIn(pod),
-    );
+    const replicas = inOrder(pods).filter((pod) => !isOneOff(pod) && !pod.metadata.deletionTimestamp && statusIn(pod));
     const chosen = index === undefined ? replicas : replicas.slice(Number(index) - 1, Number(index));
     const running = chosen.filter((one) => isUp(statusIn(one)));
     const pod = running.find(isReady) ?? running[0];

@@ -12,7 +12,8 @@ import { printable } from '../../printers/printable.js';
 import { RefusedCommand, runRemote } from '../../remote-command.js';
 import { ClaimWatch } from '../../../compose/deploy/operation/claim-watch.js';
 import { rejectionText, statusOf, STUCK, STUCK_MS, waitingText } from '../../../compose/deploy/operation/progress.js';
-import { isClaim, POLL_MS } from '../../../compose/deploy/project-client.js';
+import { EAGERLY } from '../../../base/poll.js';
+import { isClaim } from '../../../compose/deploy/project-client.js';
 import type { DeployedProject } from './deployed.js';
 
 /** A start that takes less than this is not reported. */
@@ -117,7 +118,8 @@ export class OneOffSession {
   }
 
   private pause(): Promise<void> {
-    return this.context.clock.sleep(POLL_MS, this.options.signal);
+    const { clock } = this.context;
+    return clock.sleep(EAGERLY(clock.monotonicMs() - this.beganMs), this.options.signal);
   }
 
   private say(name: string, text: string): void {

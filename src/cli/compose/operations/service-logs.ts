@@ -3,8 +3,10 @@
  * again when the connection breaks or a machine returns or joins, and repeats no line.
  */
 import { ApiError } from '../../../api/errors.js';
+import { concurrently } from '../../../base/concurrently.js';
 import { forgetOldest } from '../../../base/oldest-first.js';
 import { compareText } from '../../../base/text-order.js';
+import { AT_ONCE } from '../../../compose/deploy/project-client.js';
 import { objectName, ONE_OFF_LABEL, PROJECT_LABEL } from '../../../compose/translate/names.js';
 import type { CliContext } from '../../context.js';
 import { describeFailure } from '../../failure.js';
@@ -114,13 +116,11 @@ class ServiceLogs {
       return;
     }
     const tails: LogLine[][] = [];
-    for (const container of this.services) {
-      const batches: LogLine[][] = [];
+    await concurrently([...this.services.entries()], AT_ONCE, async ([at, container]) => {
       // Even `--tail 0` needs the last line, to know where new ones begin.
-      for await (const lines of mergedLines(this.project.http, { ...query, container, tailLines: tailLines || 1 }))
-        batches.push(lines);
-      tails.push(batches.flat());
-    }
+      const lines = mergedLines(this.project.http, { ...query, container, tailLines: tailLines || 1 });
+      tails[at] = (await Array.fromAsync(lines)).flat();
+    });
     const shown = tails.flat().filter(({ missingNode }) => tailLines > 0 || missingNode !== undefined);
     await this.print(shown.toSorted((a, b) => compareText(a.time, b.time)));
     for (const last of tails.flatMap((lines) => lines.slice(-1)))

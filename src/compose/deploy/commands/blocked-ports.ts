@@ -11,12 +11,11 @@ import {
 } from '../../../api/skein/blocked-ports.js';
 import { isPublished } from '../../../api/skein/port-scope.js';
 import type { Event, Node, Pod } from '../../../api/types/core-v1.js';
-import { poll } from '../../../base/poll.js';
+import { EAGERLY, poll } from '../../../base/poll.js';
 import { printable } from '../../../base/printable.js';
 import { sameJson } from '../../../base/same-json.js';
 import { compareText } from '../../../base/text-order.js';
 import { refuse } from '../environment.js';
-import { POLL_MS } from '../project-client.js';
 import type { Session } from '../session.js';
 
 /** A node takes about this long to report a port. Only a change that starts no pod is faster. */
@@ -69,7 +68,7 @@ export async function checkPorts(
   const isChanged = ({ metadata, spec }: Stored) =>
     !before.some((one) => one.metadata.uid === metadata.uid && sameJson(one.spec, spec));
   if (before.length > 0 && services.some(isChanged)) await clock.sleep(REPORT_MS);
-  const { nodes, taken } = await poll(clock, POLL_MS, RELEASE_MS, async (isLate) => {
+  const { nodes, taken } = await poll(clock, EAGERLY, RELEASE_MS, async (isLate) => {
     const [all, events] = await Promise.all([client.nodes(), client.everyOf(EVENTS)]);
     const used = portsInUse(all, events, owners);
     return used.length === 0 || isLate() ? { nodes: all, taken: used } : undefined;

@@ -1,6 +1,7 @@
 /** `up`: observe, resolve the images, plan, and submit. A dry run ends after the plan. */
 import type { Stored } from '../../../api/object.js';
 import { INGRESSES } from '../../../api/resource.js';
+import type { ProjectOperation } from '../../../api/skein/projects.js';
 import type { PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import { rfc3339Micro } from '../../../base/clock.js';
 import { printable } from '../../../base/printable.js';
@@ -20,7 +21,7 @@ import { editsOf, withDeployedJob } from '../plans/edits.js';
 import { refuse, ReportedError } from '../environment.js';
 import { check, execute } from '../operation/execute.js';
 import { refuseUnfinished } from '../observation/import-marks.js';
-import { isReceiver } from '../images/inspection.js';
+import { hasExpired, isReceiver } from '../images/inspection.js';
 import { PULLED } from '../images/kept-images.js';
 import { isHeld, isSuspended, planStart } from '../plans/lifecycle-plan.js';
 import { missingClaims, observe, observeSettled, type Observed } from '../observation/observe.js';
@@ -44,6 +45,8 @@ import { planUpdate } from '../plans/update-plan.js';
 import type { Session } from '../session.js';
 import type { DeployWork, Undo } from '../operation/order.js';
 import { follow, operate, untilIdle } from '../operation/submit.js';
+
+const FRESH_MS = 1_000;
 
 export interface Importer {
   /** The checks that need not wait for builds and pulls. */
@@ -232,36 +235,38 @@ export async function planDeployment(
 }
 
 /** A deployment of the same commit that has failed while its runner was away is not tried again. */
-async function repeatFailure(session: Session, { project }: Source, sinceMs: number): Promise<void> {
-  const last = await untilIdle(session);
-  if (!last || last.outcome === 'Succeeded' || last.inputs !== project.commit?.inputs) return;
+async function repeatFailure(session: Session, { project }: Source, last: ProjectOperation, sinceMs: number) {
   // Its time is rounded down.
-  if (Date.parse(last.startedAt) + 1_000 < sinceMs) return;
+  const isEarlier = Date.parse(last.startedAt) + 1_000 < sinceMs;
+  if (last.outcome === 'Succeeded' || last.inputs !== project.commit?.inputs || isEarlier) return;
   await follow(session, last.id);
   throw new ReportedError();
 }
 
 /** Resolves with the URLs of the services that it has brought up. */
 export async function up(session: Session, source: Source, request: UpRequest): Promise<string[]> {
-  // Nothing is created for files that cannot be deployed, not even the namespace.
-  const first = await observe(session.client);
-  if (!request.importer) refuseUnfinished(first.claims);
-  const draft = source.translate(first);
+  const { client, clock, report } = session;
   if (request.isDryRun) {
-    await planDeployment(session, source, request, first, { ...deployedImages(draft, first.existing), isDryRun: true });
+    const seen = await observe(client);
+    const images = deployedImages(source.translate(seen), seen.existing);
+    await planDeployment(session, source, request, seen, { ...images, isDryRun: true });
     return [];
   }
-  const chosen = partOf(draft, chosenIn(draft, request, first));
-  const missing = await missingClaims(session.client, chosen);
-  refuse([...unmetNeeds(chosen, first), ...missing.map((name) => missingClaimText(name, session.client.namespace))]);
-  await request.importer?.(session).prepare(draft);
-  if (!(await session.client.hasNamespace())) await session.client.createNamespace();
-  const { client, report } = session;
-  await (request.resumesMs ? repeatFailure(session, source, request.resumesMs) : untilIdle(session));
-  const observed = await observeSettled(session);
+  const last = await untilIdle(session);
+  if (last && request.resumesMs) await repeatFailure(session, source, last, request.resumesMs);
+  const [observed, hasNamespace] = await Promise.all([observeSettled(session), client.hasNamespace()]);
+  const seenMs = clock.monotonicMs();
+  // Nothing is created for files that cannot be deployed, not even the namespace.
   if (!request.importer) refuseUnfinished(observed.claims);
-  // An interrupted import has left these, and they hold its claims.
-  for (const pod of observed.machines.pods.filter(isReceiver)) await client.discard(pod);
+  const draft = source.translate(observed);
+  const chosen = partOf(draft, chosenIn(draft, request, observed));
+  const missing = await missingClaims(client, chosen);
+  refuse([...unmetNeeds(chosen, observed), ...missing.map((name) => missingClaimText(name, client.namespace))]);
+  await request.importer?.(session).prepare(draft);
+  if (!hasNamespace) await client.createNamespace();
+  // Interrupted commands have left these, and those of an import hold its claims.
+  for (const pod of observed.machines.pods)
+    if (isReceiver(pod) || hasExpired(pod, clock.nowMs())) await client.discard(pod);
   const images = await resolveImages(session, source, observed, {
     choose: (translation) => chosenIn(translation, request, observed),
     build: request.build === false ? 'never' : 'always',
@@ -272,13 +277,15 @@ export async function up(session: Session, source: Source, request: UpRequest): 
     .importer?.(session)
     .run((claims) => source.translate({ ...observed, ...images, claims }), images.knownImages);
   let whole = draft;
-  const plan = async () => {
-    // Builds and pulls take minutes, in which pods move and Jobs end.
-    const planned = await planDeployment(session, source, request, await observe(client), images);
+  // Builds and pulls take minutes, in which pods move and Jobs end.
+  const isFresh = !client.hasWritten && !request.importer && clock.monotonicMs() - seenMs < FRESH_MS;
+  const plan = async (isFirst: boolean) => {
+    const seen = isFresh && isFirst ? observed : await observe(client);
+    const planned = await planDeployment(session, source, request, seen, images);
     whole = planned.whole;
     return planned.work;
   };
-  await operate(session, 'up', plan, source.project.commit?.inputs);
+  await operate(session, 'up', plan, source.project.commit?.inputs, isFresh ? (last?.id ?? '') : undefined);
   const part = partOf(whole, neededIn(whole, request));
   const [running, ingresses, pods] = await Promise.all([client.running(), client.objects([INGRESSES]), client.pods()]);
   const live = [...running, ...ingresses];

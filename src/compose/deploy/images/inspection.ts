@@ -12,7 +12,7 @@ import {
 import { isReady, NOT_ANSWERING, readyCondition } from '../../../api/readiness.js';
 import { CLUSTER_REGISTRY } from '../../../api/registry/names.js';
 import type { Container, Pod, PodSpec } from '../../../api/types/core-v1.js';
-import { poll } from '../../../base/poll.js';
+import { EAGERLY, poll } from '../../../base/poll.js';
 import { safeSuffix } from '../../../base/random.js';
 import { sameJson } from '../../../base/same-json.js';
 import { present } from '../../translate/draft.js';
@@ -23,7 +23,7 @@ import type { Translation } from '../../translate/translate.js';
 import { printable } from '../../../base/printable.js';
 import { containersOf, serviceOf, templateOf } from '../plans/changes.js';
 import { rejectionText } from '../operation/progress.js';
-import { POLL_MS, type ProjectClient } from '../project-client.js';
+import { type ProjectClient } from '../project-client.js';
 import { DeployError, PullError, type Environment } from '../environment.js';
 
 /** A pod that an interrupted `up` left behind ends after this. The next inspection then deletes it. */
@@ -53,7 +53,7 @@ export const isInspection = ({ metadata }: Pod): boolean => metadata.annotations
 export const isReceiver = (pod: Pod): boolean =>
   isInspection(pod) && pod.spec?.volumes?.some(({ persistentVolumeClaim }) => persistentVolumeClaim) === true;
 
-const hasExpired = (pod: Pod, nowMs: number) =>
+export const hasExpired = (pod: Pod, nowMs: number) =>
   isInspection(pod) &&
   !isReceiver(pod) &&
   nowMs - Date.parse(pod.metadata.creationTimestamp ?? '') > DEADLINE_SECONDS * 1_000;
@@ -222,6 +222,7 @@ export async function inspectImages(
   { clock, random, report }: Environment,
 ): Promise<Map<string, KnownImage>> {
   const known = new Map(before);
+  if (inspections.length === 0) return known;
   const waiting = new Map<string, { inspection: Inspection; spec: PodSpec; sinceMs: number }>();
   // Other commands may be inspecting images at the same time.
   const own = new Set<string | undefined>();
@@ -246,7 +247,7 @@ export async function inspectImages(
         report.progress(`${service}: pulling ${printable(reference.split('@', 1)[0] ?? '')}\n`);
       for (const spec of inspection.specs) await start(inspection, spec);
     }
-    await poll(clock, POLL_MS, timeoutMs, async (isLate) => {
+    await poll(clock, EAGERLY, timeoutMs, async (isLate) => {
       if (waiting.size === 0) return true;
       const pods = await client.pods();
       const nowMs = clock.monotonicMs();

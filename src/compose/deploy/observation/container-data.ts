@@ -63,7 +63,7 @@ function unkept(volumes: readonly string[], { volumeMounts = [] }: Container, { 
 
 /** What is lost with the running containers of `workloads` whose images were never read. It reads them now. */
 export async function lossesOf(session: Session, workloads: readonly KubeObject[]): Promise<Loss[]> {
-  const pods = await session.client.pods();
+  const pods = workloads.some((one) => unreadContainers(one).length > 0) ? await session.client.pods() : [];
   const leaving = workloads.flatMap((workload) => {
     const pod = runningPodOf(workload, pods);
     return pod ? unreadContainers(workload).map((own) => ({ workload, pod, own })) : [];

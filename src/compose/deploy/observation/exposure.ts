@@ -67,9 +67,9 @@ export async function recordChoices(client: ProjectClient, existing: readonly Ku
   await client.apply({ ...recordOf(client), data } as ConfigMap);
 }
 
-export async function readExposure(client: ProjectClient, existing: readonly KubeObject[]): Promise<Exposure> {
+export async function readExposure(client: ProjectClient, objects: Promise<readonly KubeObject[]>): Promise<Exposure> {
   const [choices, namespaces, mayJoin] = await Promise.all([
-    choicesOf(existing) ?? recordedChoices(client),
+    objects.then((existing) => choicesOf(existing) ?? recordedChoices(client)),
     client.namespaces(),
     client.mayLabelNamespaces(),
   ]);

@@ -29,17 +29,20 @@ export interface Observed {
 }
 
 export async function observe(client: ProjectClient): Promise<Observed> {
-  const existing = await client.objects();
-  const [machines, found, copy] = await Promise.all([
+  const objects = client.objects();
+  const [existing, machines, found, copy, restored, foreign] = await Promise.all([
+    objects,
     readMachines(client),
-    readExposure(client, existing),
+    readExposure(client, objects),
     readCopy(client),
+    client.restoredClaims(),
+    client.foreignClaims(),
   ]);
   // On the original's shared networks, a copy would get a part of its requests and write to its database.
   const exposure = copy?.originals.length ? { ...found, mayJoin: false } : found;
-  const claims = [...existing.filter(isClaim), ...(await client.restoredClaims())];
+  const claims = [...existing.filter(isClaim), ...restored];
   // Nobody expects a copy to share its volumes, so it needs no warning that it does not.
-  const foreignClaims = copy ? undefined : await client.foreignClaims();
+  const foreignClaims = copy ? undefined : foreign;
   return { existing, machines, exposure, copy, claims, foreignClaims };
 }
 

@@ -41,6 +41,8 @@ export async function execute(
     session.report.warning(leftText(session.client));
     await onFailure?.(errorText(error));
     throw new ReportedError();
+  } finally {
+    await rollout.perform(plan.lastly ?? []);
   }
   await rollout.perform(plan.after);
 }

@@ -81,15 +81,16 @@ function compactOperation(one: Operation): Operation {
 }
 
 function compactStep(step: Step): Step {
-  const { name, workload, dependencies, mayFinish, mustFinish, unhealthySeconds, start } = step;
+  const { name, workload, dependencies, mayFinish, mustFinish, unhealthySeconds, start, isTrusted } = step;
   const operations = step.operations.map(compactOperation);
-  return { name, workload, dependencies, mayFinish, mustFinish, unhealthySeconds, start, operations };
+  return { name, workload, dependencies, mayFinish, mustFinish, unhealthySeconds, start, isTrusted, operations };
 }
 
-const compactPlan = ({ before, steps, after, claims }: Plan): Plan => ({
+const compactPlan = ({ before, steps, after, lastly, claims }: Plan): Plan => ({
   before: before.map(compactOperation),
   steps: steps.map(compactStep),
   after: after.map(compactOperation),
+  lastly: lastly?.map(compactOperation),
   claims,
   warnings: [],
 });

@@ -29,9 +29,10 @@ export interface Expectation extends Pick<ServicePlan, 'mayFinish' | 'mustFinish
   readonly maxRestarts: number;
   /** The pods that were there before are being replaced, and do not count. */
   readonly isRestart?: boolean;
+  readonly isTrusted?: boolean | undefined;
   /** Restart counts of the pods that were there before, by uid. */
   readonly earlier: ReadonlyMap<string, number>;
-  /** Those of them that {@link isShaky}. Absent if the caller looks only once, and so cannot see a pod stay up. */
+  /** Those of them that {@link isShaky}. Absent if the caller does not wait to see a pod stay up. */
   readonly shaky?: ReadonlySet<string>;
 }
 
@@ -159,7 +160,8 @@ export class ProgressJudge {
     const text = `${ready}/${wanted} ready`;
     const steady = pods.filter((one) => isReady(one) && this.isSteady(one, nowMs)).length;
     if (ready >= wanted) {
-      const isDone = total === wanted && updated >= wanted && available >= wanted && steady >= wanted;
+      const hasSettled = (this.expected.isTrusted || available >= wanted) && steady >= wanted;
+      const isDone = total === wanted && updated >= wanted && hasSettled;
       const isHealthy = pods.filter((one) => isReady(one) && this.isHealthy(one, nowMs)).length >= wanted;
       return { stage: isDone ? 'done' : isHealthy ? 'healthy' : 'started', text };
     }

@@ -1,5 +1,5 @@
 /** Stops and starts the users of a rewind's volumes: the project's services in order, and any other workload. */
-import { poll } from '../../../base/poll.js';
+import { EAGERLY, poll } from '../../../base/poll.js';
 import { hasJobEnded, podOf, switchOf } from '../../../api/backups/workloads.js';
 import { controllerOf, type Stored } from '../../../api/object.js';
 import * as resources from '../../../api/resource.js';
@@ -11,7 +11,7 @@ import { DeployError } from '../environment.js';
 import { execute } from './execute.js';
 import { isSuspended, planStart, planStop, suspension } from '../plans/lifecycle-plan.js';
 import { observe, type Observed } from '../observation/observe.js';
-import { isWorkload, POLL_MS, type ProjectClient } from '../project-client.js';
+import { isWorkload, type ProjectClient } from '../project-client.js';
 import type { RewindWork } from './order.js';
 import type { Session } from '../session.js';
 
@@ -98,7 +98,7 @@ export async function stopUsers(session: Session, record: RewindWork): Promise<v
   await eachOther(client, record, false);
   await execute(session, planStop({ workloads: servicesIn(observed, record), named: [] }), observed);
   const claims = record.targets.map(({ claim }) => claim);
-  await poll(clock, POLL_MS, timeoutMs, async (isLate) => {
+  await poll(clock, EAGERLY, timeoutMs, async (isLate) => {
     const [pod] = await podsUsing(client, claims);
     if (pod && isLate()) throw new DeployError(`timed out while the pod ${pod.metadata.name} is stopping`);
     return !pod || undefined;

@@ -51,12 +51,12 @@ async function rewindVolumes(session: OperationSession, work: RewindWork): Promi
     if (failures.length > 0) throw new DeployError(failures.map((one) => `cannot rewind ${printable(one)}`).join('\n'));
     const note = { metadata: { annotations: { [REWOUND]: `${atMs}` } } };
     for (const { claim: name } of targets) await client.patch({ metadata: { name } }, note, PERSISTENTVOLUMECLAIMS);
-    await journal.advance({ phase: 'rewound' });
     for (const { claim, toMs } of targets)
       report.progress(`volume ${printable(claim)}: rewound to ${pointText(toMs)}\n`);
     for (const claim of uncopied.map(printable))
       report.warning(`Warning: until the copy of ${claim} has followed, the rewound data is on one machine only\n`);
-    return;
+    // These lines are stored with the phase, so an interruption cannot lose them.
+    return journal.advance({ phase: 'rewound' });
   }
 }
 
@@ -109,8 +109,8 @@ export async function rewindData(cancellable: OperationSession, work: RewindWork
   if (isIn(undefined, 'rewinding')) await rewindVolumes(cancellable, work).catch((error) => report.failure(error));
   if (!isIn('rewound')) {
     if (isIn('rewinding', 'returning')) await returnVolumes(session, work);
-    await journal.advance({ phase: 'returned' });
     report.warning('All volumes have their data from before this command.\n');
+    await journal.advance({ phase: 'returned' });
     await startUsers(session, work);
     throw new ReportedError();
   }

@@ -2,7 +2,7 @@
 import { asHealthCheck } from '../../../api/problems/problem.js';
 import type { KubeObject, Stored } from '../../../api/object.js';
 import type { Pod, Service } from '../../../api/types/core-v1.js';
-import { poll } from '../../../base/poll.js';
+import { EAGERLY, poll } from '../../../base/poll.js';
 import { printable } from '../../../base/printable.js';
 import type { Condition } from '../../translate/dependencies.js';
 import { identityOf } from '../../translate/translate.js';
@@ -16,7 +16,7 @@ import type { Observed } from '../observation/observe.js';
 import { trimExtensions } from '../commands/one-off-policies.js';
 import { operationsOf, type Operation, type Plan, type Step } from '../plans/plan.js';
 import { exitText, isShaky, ProgressJudge, restartsOf, statusOf, type Progress, type Stage } from './progress.js';
-import { isClaim, isWorkload, POLL_MS, type ProjectClient } from '../project-client.js';
+import { isClaim, isWorkload, type ProjectClient } from '../project-client.js';
 import type { Session } from '../session.js';
 import { isChange, type UpdatePoint } from './update-point.js';
 
@@ -70,10 +70,11 @@ export class Rollout {
       await this.carryOut(operation);
     }
     if (steps.length === 0) return;
-    await poll(clock, POLL_MS, deadlineMs - clock.monotonicMs(), async (isLate) => {
+    await poll(clock, EAGERLY, deadlineMs - clock.monotonicMs(), async (isLate) => {
       this.session.cancelled?.throwIfAborted();
-      for (const step of steps)
-        if (!this.judges.has(step.name) && this.awaitedBy(step).length === 0) await this.start(step);
+      const ready = steps.filter((one) => !this.judges.has(one.name) && this.awaitedBy(one).length === 0);
+      const earlier = ready.length > 0 ? await this.client.pods() : [];
+      for (const step of ready) await this.start(step, earlier);
       const [objects, pods] = await Promise.all([this.client.running(), this.client.pods()]);
       await this.claims.check(claims, objects.filter(isClaim));
       for (const service of steps) await this.observe(service, objects, pods);
@@ -141,29 +142,35 @@ export class Rollout {
     const { clock, timeoutMs } = this.session;
     const isLeft = ({ metadata, status }: Pod) =>
       metadata.deletionTimestamp !== undefined || !['Succeeded', 'Failed'].includes(status?.phase ?? '');
-    await poll(clock, POLL_MS, timeoutMs, async (isLate) => {
+    await poll(clock, EAGERLY, timeoutMs, async (isLate) => {
       const pod = (await this.client.pods()).find((one) => services.includes(serviceOf(one)) && isLeft(one));
       if (pod && isLate()) throw new DeployError(`timed out while the pod ${pod.metadata.name} is stopping`);
       return !pod || undefined;
     });
   }
 
-  private async start(step: Step): Promise<void> {
+  private async start(step: Step, before: readonly Stored<Pod>[]): Promise<void> {
     const maxRestarts = step.start === 'new' ? MAX_RESTARTS.new : MAX_RESTARTS.updated;
     const known = new Set(this.observed.machines.pods.map(({ metadata }) => metadata.uid));
     // Others may be from this very step, as another peer has carried it out.
-    const pods = (await this.client.pods()).filter(
-      ({ metadata }) => !this.session.isResumed || known.has(metadata.uid),
-    );
+    const pods = before.filter(({ metadata }) => !this.session.isResumed || known.has(metadata.uid));
     const earlier = new Map(pods.map((pod) => [pod.metadata.uid, restartsOf(pod)]));
     const shaky = new Set(
       pods.filter((pod) => isShaky(pod, this.session.clock.nowMs())).map((pod) => pod.metadata.uid),
     );
+    const isTrusted =
+      step.isTrusted && !pods.some((pod) => serviceOf(pod) === serviceOf(step.workload) && shaky.has(pod.metadata.uid));
     if (isChange(step)) await this.takePoint();
     await this.perform(step.operations);
     this.judges.set(
       step.name,
-      new ProgressJudge({ ...step, maxRestarts, earlier, shaky, isRestart: step.start === 'restarted' }),
+      new ProgressJudge({
+        ...step,
+        maxRestarts,
+        earlier,
+        ...(!isTrusted && { shaky }),
+        isRestart: step.start === 'restarted',
+      }),
     );
   }
 

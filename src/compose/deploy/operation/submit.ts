@@ -54,16 +54,18 @@ export async function untilIdle(session: Session): Promise<ProjectOperation | un
 export async function operate(
   session: Session,
   command: OperationName,
-  plan: () => Promise<Work | undefined>,
+  plan: (isFirst: boolean) => Promise<Work | undefined>,
   inputs?: string,
+  /** The id of the last operation, if the first plan is made from what was seen after it. */
+  seenAfter?: string,
 ): Promise<void> {
   const { client, random, report, timeoutMs, approve } = session;
   let warnings: Order['warnings'] = approve ? 'asked' : session.accepts ? 'accepted' : 'recorded';
   for (let plans = 1; plans <= MAX_PLANS; plans++) {
-    const after = (await untilIdle(session))?.id ?? '';
+    const after = (plans === 1 ? seenAfter : undefined) ?? (await untilIdle(session))?.id ?? '';
     if (session.after !== undefined && session.after !== after)
       throw new DeployError('the project has changed since this was confirmed; look at it again\nNothing was changed.');
-    const work = await plan();
+    const work = await plan(plans === 1);
     if (!work) return;
     const id = safeSuffix(random, 16);
     const order: Order = { work: compact(work), timeoutMs, warnings };

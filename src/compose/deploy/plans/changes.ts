@@ -1,4 +1,5 @@
 /** What `up` would change, according to a server-side dry run of every object. */
+import { concurrently } from '../../../base/concurrently.js';
 import { isRecord } from '../../../base/is-record.js';
 import { sameJson } from '../../../base/same-json.js';
 import { BACKUP_ANNOTATION } from '../../../api/backups/resources.js';
@@ -19,7 +20,7 @@ import { fieldLine, type ShownField } from '../../../base/field-changes.js';
 import { printable } from '../../../base/printable.js';
 import { refuseUnfinished } from '../observation/import-marks.js';
 import { mountedFiles } from '../observation/mounted-files.js';
-import { isClaim, isRestored, type ProjectClient } from '../project-client.js';
+import { AT_ONCE, isClaim, isRestored, type ProjectClient } from '../project-client.js';
 import { DeployError, refuse } from '../environment.js';
 
 const MAX_FIELDS = 12;
@@ -129,8 +130,9 @@ export async function planChanges(
   refuseUnfinished(existing.filter(isClaim));
   refuse(existing.flatMap(heldText));
   const left = new Map(existing.map((object) => [identityOf(object), object]));
+  const objects = [...objectsOf(translation), ...extra];
   const changed = new Map<string, Change>();
-  for (const object of [...objectsOf(translation), ...extra]) {
+  await concurrently(objects, AT_ONCE, async (object) => {
     const identity = identityOf(object);
     const live = left.get(identity) ?? (await client.find(object));
     const isOwn = left.delete(identity);
@@ -152,9 +154,10 @@ export async function planChanges(
       const fields = differences(compared(live), compared(await client.apply(object, true)), '');
       if (fields.length > 0 || !isOwn) changed.set(identity, { wanted: object, live, fields });
     }
-  }
+  });
+  const order = objects.map(identityOf);
   return {
-    changed,
+    changed: new Map([...changed].toSorted(([a], [b]) => order.indexOf(a) - order.indexOf(b))),
     obsolete: [...left.values()].filter((object) => !isClaim(object) && !disabled.has(serviceOf(object))),
   };
 }

@@ -6,6 +6,7 @@ import type { Project } from '../../read/project.js';
 import { child } from '../../read/tree.js';
 import type { Dependency } from '../../translate/dependencies.js';
 import { objectName } from '../../translate/names.js';
+import { STEADY_SECONDS } from '../../translate/workload.js';
 import { containersOf, hasCompleted, hasFinished, serviceOf } from './changes.js';
 import { restorable } from './restorable.js';
 import { keysOf, originOf } from './origins.js';
@@ -127,7 +128,7 @@ function planOf(
       steps.some((one) => one.name === service),
     );
     const mustFinish = hasCompleted(workload) || originOf(workload)?.mustFinish === true;
-    const expected = { mayFinish: true, mustFinish, unhealthySeconds: undefined };
+    const expected = { mayFinish: true, mustFinish, unhealthySeconds: undefined, isTrusted: true };
     steps.push({ name, workload, dependencies, ...expected, start, operations: of(workload) });
   }
   return { ...EMPTY_PLAN, before, steps };
@@ -144,8 +145,14 @@ export function planStart(selection: Selection, pods: readonly Stored<Pod>[]): P
 
 export function planRestart(selection: Selection, time: string): Plan {
   const workloads = selection.workloads.filter((one) => isServer(one) || selection.named.includes(one));
-  return planOf({ ...selection, workloads }, 'restarted', (live) => {
+  const plan = planOf({ ...selection, workloads }, 'restarted', (live) => {
     const names = containersOf(live).map(({ name }) => name);
     return [{ type: 'say', text: `${names.join(', ')}: restarting` }, ...restarting(live, time)];
   });
+  // An old pod would serve on while its successor proves itself, which only a new version has to.
+  const settling = (minReadySeconds: number) =>
+    plan.steps
+      .filter(({ workload }) => (workload.spec as { minReadySeconds?: number }).minReadySeconds === STEADY_SECONDS)
+      .map(({ workload }): Operation => ({ type: 'patch', object: workload, patch: { spec: { minReadySeconds } } }));
+  return { ...plan, before: [...plan.before, ...settling(0)], lastly: settling(STEADY_SECONDS) };
 }

@@ -39,6 +39,8 @@ export interface Step extends Watched {
   readonly operations: readonly Operation[];
   /** `restarted`: its pods are replaced by others of the same version. */
   readonly start: 'new' | 'updated' | 'restarted';
+  /** Its version has run before. As in Docker, nothing waits to see it stay up, unless it has been crashing. */
+  readonly isTrusted?: boolean | undefined;
 }
 
 export interface Plan {
@@ -46,6 +48,8 @@ export interface Plan {
   readonly steps: readonly Step[];
   /** These run only if all steps succeed. */
   readonly after: readonly Operation[];
+  /** These run also if a step fails. Only for a plan that is not taken back. */
+  readonly lastly?: readonly Operation[] | undefined;
   /** The claims that must get volumes. */
   readonly claims: readonly ClaimPlan[];
   readonly warnings: readonly Warning[];

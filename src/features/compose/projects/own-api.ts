@@ -45,6 +45,7 @@ export function ownApi(clock: Clock, server: string, keys: Keys): ConnectAs {
     const tls = { ca: keys.trustedPem, cert: issued.certPem, key: issued.keyPem };
     // Every peer's certificate has this name, whichever address it listens on.
     const place = { server, serverName: 'kubernetes', userAgent: 'skein-projects', overloadRetries: 10 };
-    return new http.HttpClient({ clock }, { ...place, ...tls, headers: impersonating(user) });
+    // Both ends of each further connection would cost this process a handshake.
+    return new http.HttpClient({ clock }, { ...place, ...tls, maxRequests: 3, headers: impersonating(user) });
   };
 }
