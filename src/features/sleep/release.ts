@@ -1,6 +1,7 @@
 /** Lets the packets of a waking pod through, each as soon as the pod can answer it. */
 import { wakeTimeoutMs } from '../../api/skein/sleep.js';
 import type { Clock } from '../../base/clock.js';
+import { stillStopping } from '../../node/kubelet/sleep-record.js';
 import type { Entry } from './entry.js';
 import type { Kernel } from './kernel.js';
 import { isFixedPort } from './plan.js';
@@ -25,12 +26,15 @@ export async function releaseWhenListening(entry: Entry, watch: WakeWatch): Prom
   const { clock, kernel, look, goesOn, done } = watch;
   const ports = entry.synced.sleep?.ports ?? [];
   const timeoutMs = wakeTimeoutMs(entry.synced.pod);
-  const beganMs = clock.monotonicMs();
+  let beganMs = clock.monotonicMs();
+  const isStopping = () => stillStopping(entry.synced.sleep, entry.synced.observed).length > 0;
   let upAfterMs: number | undefined;
   for (let waitedMs = 0; waitedMs < timeoutMs; waitedMs = clock.monotonicMs() - beganMs) {
-    await clock.sleep(Math.min(Math.max(POLL.minMs, waitedMs / 30), POLL.maxMs));
+    await clock.sleep(isStopping() ? POLL.maxMs : Math.min(Math.max(POLL.minMs, waitedMs / 30), POLL.maxMs));
     const sockets = goesOn() ? await look() : undefined;
     if (!goesOn()) return;
+    // The time is for the start. Released now, a packet would reach the container that is about to end.
+    if (isStopping()) beganMs = clock.monotonicMs();
     if (!sockets?.listening.size) continue;
     const closed = new Set(ports.filter((port) => !sockets.listening.has(port)));
     kernel?.release(entry.held.filter(({ port = '' }) => !closed.has(port)));

@@ -271,13 +271,14 @@ export class Sleeper implements SleepSupervisor, HolderListener {
     let first: Entry | undefined;
     for (const entry of this.waiters()) {
       const { uid, pod, sleep, observed } = entry.synced;
+      const isStopping = stillStopping(sleep, observed).length > 0;
       // Released now, a connection is refused.
-      if (clock.monotonicMs() - (entry.wish?.askedAtMs ?? 0) >= wakeTimeoutMs(pod))
+      if (!isStopping && clock.monotonicMs() - (entry.wish?.askedAtMs ?? 0) >= wakeTimeoutMs(pod))
         kernel?.release(entry.held.splice(0));
       const lack = this.room.lackFor(entry);
       if (lack.nowBytes <= 0 && isAskedFor(entry)) this.beginWake(entry);
       else if (lack.nowBytes <= 0) this.setPhase(entry, 'asleep');
-      else if (lack.laterBytes > 0 && stillStopping(sleep, observed).length === 0) {
+      else if (lack.laterBytes > 0 && !isStopping) {
         const isHopeless = !lack.canBeFreed || clock.monotonicMs() - (entry.wish?.sinceMs ?? 0) >= 2 * YIELD_AFTER_MS;
         if (!isHopeless) continue;
         pods.delay(uid, `${AWAITS_MEMORY}: it needs ${bytesText(entry.neededBytes)}`);

@@ -17,7 +17,7 @@ import type { PodFiles } from '../../volumes/mounts/pod-volumes.js';
 import type { ProbeResults } from './plan.js';
 import { instancesOf, podContainers } from './pod-model.js';
 import type { PodState } from './pod-state.js';
-import { lastRun, parseSleep, wasSpared } from './sleep-record.js';
+import { lastRun, parseSleep, stillStopping, wasSpared } from './sleep-record.js';
 
 const FILE = 'sleep.json';
 
@@ -81,7 +81,8 @@ export class PodSleep {
     const { clock, stateOf, again } = this.deps;
     const state = stateOf(uid);
     if (state?.sleep?.phase !== 'asleep') return;
-    const deadlineMs = clock.monotonicMs() + wakeTimeoutMs(state.pod);
+    const isStopping = stillStopping(state.sleep, state.observed).length > 0;
+    const deadlineMs = isStopping ? undefined : clock.monotonicMs() + wakeTimeoutMs(state.pod);
     state.sleep = { ...state.sleep, phase: 'waking', delay: undefined, deadlineMs };
     again(uid);
   }
@@ -114,7 +115,12 @@ export class PodSleep {
   settle(state: PodState, probes: ProbeResults): number | undefined {
     const { sleep } = state;
     if (sleep?.phase !== 'waking') return undefined;
-    const leftMs = (sleep.deadlineMs ?? 0) - this.deps.clock.monotonicMs();
+    // The time of a wake begins when the last run has ended.
+    if (sleep.deadlineMs === undefined && stillStopping(sleep, state.observed).length > 0) return undefined;
+    const nowMs = this.deps.clock.monotonicMs();
+    const deadlineMs = sleep.deadlineMs ?? nowMs + wakeTimeoutMs(state.pod);
+    state.sleep = { ...sleep, deadlineMs };
+    const leftMs = deadlineMs - nowMs;
     if (leftMs > 0 && !isWakeOver(state, probes)) return leftMs;
     state.sleep = { ...sleep, phase: 'awake', isUnsaved: true };
     this.deps.again(state.uid);

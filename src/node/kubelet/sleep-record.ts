@@ -29,7 +29,7 @@ export interface Sleep {
   readonly delay?: string | undefined;
   readonly isUnsaved?: boolean;
   /** When a wake is overdue, on the monotonic clock. */
-  readonly deadlineMs?: number;
+  readonly deadlineMs?: number | undefined;
 }
 
 /** Whether the pod is asleep or waking. */

@@ -192,6 +192,22 @@ describe('sleep', () => {
     assert.notEqual(web()?.containerID, containerID);
   });
 
+  for (const [what, seconds, spec] of [
+    ['longer than a wake may take', 100, { terminationGracePeriodSeconds: 120 }],
+    ['longer than the grace period of a writer', 25, { ...WRITER, terminationGracePeriodSeconds: 10 }],
+  ] as const) {
+    it(`holds that packet through a stop that takes ${what}`, async () => {
+      program = { stopAfterMs: seconds * 1000 };
+      await create(spec);
+      await clock.advance(IDLE_MS);
+      const { containerID } = web() ?? {};
+      await connect();
+      while (kernel.delivered.length === 0) await clock.advance(1_000);
+      assert.notEqual(web()?.containerID, containerID);
+      assert.deepEqual([isReady(pod()), web()?.restartCount, events('CannotSleep')], [true, 0, []]);
+    });
+  }
+
   it('releases each packet when the probe passes and its port is open', async () => {
     let exitCode = 0;
     program = { exec: () => ({ exitCode }) };
@@ -422,7 +438,7 @@ describe('sleep', () => {
       await create(WRITER);
       await clock.advance(IDLE_MS);
       await connect();
-      await clock.advance(30_000);
+      await clock.advance(45_000);
       assert.deepEqual([kernel.delivered.length, isReady(pod())], [1, true]);
       await stopAgent().then(startAgent);
       await clock.advance(5 * IDLE_MS);
