@@ -9,6 +9,7 @@ import type { Clock } from '../../base/clock.js';
 import { isRecord } from '../../base/is-record.js';
 import { errorText } from '../../base/log.js';
 import { sameJson } from '../../base/same-json.js';
+import { qosClassOf } from '../../api/strategy/qos.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { EventType } from '../../client/event-recorder.js';
 import type { CgroupLimits, Container, Runtime, Sandbox } from '../runtime/runtime.js';
@@ -42,6 +43,7 @@ export interface ResizerDeps {
 
 const FILE = 'allocation.json';
 const RETRY_MS = 5_000;
+const QOS_ORDER: readonly string[] = ['Guaranteed', 'Burstable', 'BestEffort'];
 
 function parsed(text: string | undefined): Record<string, unknown> | undefined {
   try {
@@ -103,7 +105,9 @@ export class Resizer {
       one.resize.pending = undefined;
     }
     const priority = ({ pod }: PodState) => pod.spec?.priority ?? 0;
-    const queue = [...this.waiting].sort((a, b) => priority(b) - priority(a));
+    // KEP-1287 orders by priority, then by the class of service, then by age.
+    const rank = ({ pod }: PodState) => QOS_ORDER.indexOf(pod.status?.qosClass ?? qosClassOf(pod.spec));
+    const queue = [...this.waiting].sort((a, b) => priority(b) - priority(a) || rank(a) - rank(b));
     for (const one of queue) if (this.decideOne(one) && one !== state) this.deps.again(one.uid);
   }
 

@@ -303,6 +303,31 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
       assert.equal(runtime.limitsOf(idOf())?.cpuQuotaUs, 100_000);
     });
 
+    it('gives room to a Guaranteed pod before a Burstable one that has waited longer', async () => {
+      const burstable = (cpu: string) => ({ requests: { cpu } });
+      const grow = (name: string, resources: object) =>
+        client.patch(
+          PODS,
+          'default',
+          name,
+          'strategic',
+          { spec: { containers: [{ name, resources }] } },
+          { subresource: 'resize' },
+        );
+      await create({ containers: [container('other', { resources: sized('1500m') })] }, 'other');
+      await create({ containers: [container('early', { resources: burstable('100m') })] }, 'early');
+      await create({ containers: [container('web', { resources: sized('100m') })] });
+      await grow('early', burstable('1500m'));
+      await pass();
+      await resize(sized('1500m'));
+      assert.equal(conditionOf('PodResizePending')?.reason, 'Deferred');
+      await client.delete(PODS, 'default', 'other', { gracePeriodSeconds: 0 });
+      await pass();
+      assert.equal(conditionOf('PodResizePending'), undefined);
+      const { status } = await client.get(PODS, 'default', 'early');
+      assert.ok(status?.conditions?.some(({ reason }) => reason === 'Deferred'));
+    });
+
     it('calls a resize beyond the node infeasible until it is taken back', async () => {
       await create({ containers: [container('web', { resources: sized('100m') })] });
       await resize(sized('3'));
