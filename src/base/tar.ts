@@ -8,12 +8,14 @@ export interface TarEntry {
   readonly type?: 'directory' | 'symlink';
   readonly mode?: number;
   readonly linkname?: string;
+  readonly uid?: number;
+  readonly gid?: number;
   /** 1970 by default. */
   readonly mtime?: Date;
   readonly content?: Buffer | { readonly size: number; open(): Readable };
 }
 
-/** Streams an archive without owners; the same entries always give the same bytes. */
+/** Streams an archive, whose owner is root by default; the same entries always give the same bytes. */
 export function tarOf(entries: Iterable<TarEntry>): Readable {
   const archive = (createRequire(import.meta.url)('tar-stream') as typeof TarStream).pack();
   async function fill(): Promise<void> {

@@ -54,7 +54,10 @@ export function addConnectionOptions(command: Command): Command {
       'Kubeconfig file (default: $KUBECONFIG, then the data directory, then ~/.kube/config)',
     )
     .option('--context <name>', 'Kubeconfig context to use')
-    .option('-s, --server <url>', 'API server URL, overriding the kubeconfig')
+    .option(
+      `${command.options.some(({ short }) => short === '-s') ? '' : '-s, '}--server <url>`,
+      'API server URL, overriding the kubeconfig',
+    )
     .option(
       '--data-dir <dir>',
       `Data directory of the agent on this machine (default: ${DEFAULT_DATA_DIR}; SKEIN_DATA_DIR)`,

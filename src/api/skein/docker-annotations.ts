@@ -52,6 +52,8 @@ export const AWAITED_PORTS = 'skein.dev/await-ports';
 export const UNSET_VARIABLES = 'skein.dev/unset-variables';
 /** On a pod: the signal that asks a container to stop, in place of the image's. */
 export const STOP_SIGNAL = 'skein.dev/stop-signal';
+/** On a pod: the seconds that it gets to stop, in place of its own. A deletion that names other seconds keeps those. */
+export const STOP_SECONDS = 'skein.dev/stop-seconds';
 /** On a pod: resource limits as `nofile=SOFT:HARD`, separated by commas; -1 is no limit. */
 export const ULIMITS = 'skein.dev/ulimits';
 /** On a pod: how many processes and threads a container may have. */

@@ -7,6 +7,9 @@ import { PROJECT_LABEL } from './compose-labels.js';
 
 export const EXEC_AS = 'skein-exec-as';
 
+/** In the same way, this word and a signal's number ask the kubelet to send that signal to the container's process. */
+export const EXEC_SIGNAL = 'skein-signal';
+
 /** In other pods, the right to `pods/exec` must not give more than Kubernetes does. */
 export function execAsRefusal(
   { metadata, spec }: Pod,

@@ -13,7 +13,7 @@ export const PROJECTS: ResourceRef<Project> = Object.freeze({
   namespaced: true,
 });
 
-export const OPERATIONS = ['up', 'rollback', 'rewind', 'stop', 'start', 'restart', 'run', 'down'] as const;
+export const OPERATIONS = ['up', 'rollback', 'rewind', 'stop', 'start', 'restart', 'run', 'down', 'rm'] as const;
 export type OperationName = (typeof OPERATIONS)[number];
 export type Outcome = 'Succeeded' | 'Failed' | 'Cancelled';
 

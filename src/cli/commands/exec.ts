@@ -1,7 +1,14 @@
 /** `skein exec`: a command in a running container, as `kubectl exec` or `docker compose exec` runs it. */
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { EXEC_AS } from '../../api/skein/exec-as.js';
-import { addProjectOptions, repeated, variablesOf, type ProjectFlags } from '../compose/project-flags.js';
+import {
+  addProjectOptions,
+  addSpellings,
+  repeated,
+  TTY_SPELLINGS,
+  variablesOf,
+  type ProjectFlags,
+} from '../compose/project-flags.js';
 import { withProjectValues } from '../compose/variables.js';
 import { addConnectionOptions, connect } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -11,7 +18,9 @@ import { defaultContainer, podOf } from './logs.js';
 
 interface Flags extends ProjectFlags {
   readonly container?: string;
-  readonly stdin?: true;
+  readonly stdin?: boolean;
+  readonly detach?: true;
+  readonly privileged?: true;
   readonly tty?: boolean;
   readonly env?: string[];
   readonly workdir?: string;
@@ -22,7 +31,14 @@ interface Flags extends ProjectFlags {
 export function configure(command: Command, context: CliContext): void {
   // What follows the name of a service is its command, flags included.
   command.parent?.enablePositionalOptions();
-  addProjectOptions(addConnectionOptions(command), true)
+  addSpellings(command, {
+    ...TTY_SPELLINGS,
+    '--interactive': { stdin: true },
+    '--interactive=true': { stdin: true },
+    '--interactive=false': { stdin: false },
+  });
+  command.addOption(new Option('--privileged').hideHelp());
+  addProjectOptions(addConnectionOptions(command), { forPods: true })
     .passThroughOptions()
     .description(
       'Run a command in a container: `skein exec web-0 -- ls /`, `skein exec -it deploy/web -- sh`; or in a service of ' +
@@ -34,6 +50,7 @@ export function configure(command: Command, context: CliContext): void {
     .option('-i, --stdin', 'Pass standard input to the container (default for a service)')
     .option('-t, --tty', 'Allocate a TTY (default for a service, on a terminal)')
     .option('-T, --no-tty', 'Allocate no TTY')
+    .option('-d, --detach', 'Leave the command running, and drop its output. The image needs sh')
     .option('-e, --env <name=value>', 'Set a variable; repeatable. The image needs env', repeated)
     .option('-w, --workdir <dir>', 'Working directory. The image needs sh')
     .option('--index <number>', 'Replica of the service, from 1 (default: the first that is ready)')
@@ -51,8 +68,11 @@ function withoutFlags(command: Command, words: string[]): string[] {
   return operands;
 }
 
+const DETACHED =
+  'command -v -- "$1" >/dev/null || { echo "$1: not found" >&2; exit 127; }; trap "" HUP; "$@" </dev/null >/dev/null 2>&1 &';
+
 /** The exec API has no user, variables or working directory. */
-function wrapped(words: readonly string[], { env, workdir, user }: Flags, context: CliContext): string[] {
+function wrapped(words: readonly string[], { env, workdir, user, detach }: Flags, context: CliContext): string[] {
   const set = variablesOf(env, context);
   // As in Docker, a name that has no value anywhere is unset.
   const unset = (env ?? []).filter((text) => !text.includes('=') && !set.some(([name]) => name === text));
@@ -61,6 +81,7 @@ function wrapped(words: readonly string[], { env, workdir, user }: Flags, contex
     ...(user === undefined ? [] : [EXEC_AS, user]),
     ...(workdir === undefined ? [] : ['sh', '-c', 'cd -- "$1" && shift && exec "$@"', 'sh', workdir]),
     ...(variables.length === 0 ? [] : ['env', ...variables]),
+    ...(detach ? ['sh', '-c', DETACHED, 'sh'] : []),
     ...words,
   ];
 }
@@ -92,9 +113,14 @@ async function exec(command: Command, target: string, rest: string[], context: C
   const words = parsed ?? (project ? rest : withoutFlags(command, rest));
   const flags = command.opts<Flags>();
   if (project && flags.container !== undefined) throw new UsageError('-c is for pods: name the service instead');
-  const tty = wantsTerminal(flags.tty, project !== undefined, context);
+  const tty = !flags.detach && wantsTerminal(flags.tty, project !== undefined, context);
   const place = await (project?.replica(target, flags.index) ?? podNamed(target, flags, context));
-  const stdin = flags.stdin ?? project !== undefined;
+  const { securityContext } = place.pod.spec?.containers.find(({ name }) => name === place.container) ?? {};
+  if (flags.privileged && !securityContext?.privileged)
+    throw new UsageError(
+      '--privileged: a command has the rights of its container; set privileged: true for the service',
+    );
+  const stdin = !flags.detach && (flags.stdin ?? project !== undefined);
   const env = project && flags.env ? await projectVariables(flags, context) : (flags.env ?? []);
   const remote = { ...place, command: wrapped(words, { ...flags, env }, context), stdin, tty };
   const exitCode = await runRemote(remote, flags, context);

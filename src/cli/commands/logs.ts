@@ -33,7 +33,7 @@ interface Flags extends ProjectFlags {
 const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
 
 export function configure(command: Command, context: CliContext): void {
-  addProjectOptions(addConnectionOptions(command), true)
+  addProjectOptions(addConnectionOptions(command), { forPods: true })
     .description(
       'Print the logs of a container: `skein logs web-0`, `skein logs -f deploy/web -c app`; or of all pods with these labels, by time, ' +
         'also of pods that are gone: `skein logs -l app=web --since 1h`; or of the services of a Compose project: `skein logs -f web db`.',

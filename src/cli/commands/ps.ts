@@ -1,11 +1,12 @@
 /** `skein ps`: the containers of a Compose project. */
-import { Option, type Command } from 'commander';
+import type { Command } from 'commander';
 import { lostWriters, recentFailovers } from '../../api/storage/failovers.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { objectName } from '../../compose/translate/names.js';
 import { containerRows, STATES, type ContainerRow } from '../compose/operations/containers.js';
+import { rowPrinter } from '../compose/operations/row-template.js';
 import { openProject } from '../compose/operations/deployed.js';
-import { addProjectOptions, repeated, type ProjectFlags } from '../compose/project-flags.js';
+import { addProjectOptions, ignoreFlags, repeated, type ProjectFlags } from '../compose/project-flags.js';
 import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { UsageError } from '../failure.js';
@@ -17,7 +18,8 @@ interface Flags extends ProjectFlags {
   readonly quiet?: true;
   readonly services?: true;
   readonly status?: string[];
-  readonly format: 'table' | 'json';
+  readonly filter?: string[];
+  readonly format: string;
 }
 
 export function configure(command: Command, context: CliContext): void {
@@ -28,11 +30,13 @@ export function configure(command: Command, context: CliContext): void {
     .option('--status <state>', `Only containers in this state; repeatable: ${STATES.join(', ')}`, repeated)
     .option('-q, --quiet', 'Print only the names of the pods')
     .option('--services', 'Print only the names of the services')
-    .addOption(
-      new Option('--format <format>', 'A table, or one JSON object in each line')
-        .choices(['table', 'json'])
-        .default('table'),
+    .option('--filter <status=state>', 'The same as --status', repeated)
+    .option(
+      '--format <format>',
+      "table, json for one object in each line, or a template such as '{{.Name}} {{.State}}'",
+      'table',
     );
+  ignoreFlags(command, '--no-trunc', '--orphans');
   addConnectionOptions(command).action((services: string[], flags: Flags) => ps(services, flags, context));
 }
 
@@ -41,6 +45,7 @@ function textOf(rows: readonly ContainerRow[], { quiet, services, format }: Flag
   if (services) return lines(rows.map(({ Service }) => Service));
   if (quiet) return lines(rows.map(({ Name }) => Name).filter(Boolean));
   if (format === 'json') return rows.map((row) => `${JSON.stringify(row)}\n`).join('');
+  if (format !== 'table') return rowPrinter(format)(rows);
   const cells = rows.map(({ Name, Service, Image, Status, Node, Ports }) =>
     [Name, Service, Image.replace(/@.*/, ''), Status, Node, Ports].map((cell) => cell || '-'),
   );
@@ -48,16 +53,19 @@ function textOf(rows: readonly ContainerRow[], { quiet, services, format }: Flag
 }
 
 async function ps(services: readonly string[], flags: Flags, context: CliContext): Promise<void> {
-  const unknown = flags.status?.find((one) => !STATES.some((state) => state === one));
+  const other = flags.filter?.find((one) => !one.startsWith('status='));
+  if (other !== undefined) throw new UsageError(`--filter: "${printable(other)}" is not status=STATE`);
+  const states = [...(flags.status ?? []), ...(flags.filter ?? []).map((one) => one.slice('status='.length))];
+  const unknown = states.find((one) => !STATES.some((state) => state === one));
   if (unknown !== undefined) throw new UsageError(`--status: "${printable(unknown)}" is none of ${STATES.join(', ')}`);
   const project = await openProject(flags, context);
   const [objects, pods] = await Promise.all([project.client.running(), project.client.pods()]);
-  const all = containerRows(objects, pods, context.clock.nowMs());
+  const all = containerRows(objects, pods, context.clock.nowMs(), project.client.project);
   const isOf = (name: string) => (row: ContainerRow) => objectName(row.Service) === objectName(name);
   await Promise.all(services.filter((name) => !all.some(isOf(name))).map((name) => project.workloads([name])));
   const rows = all
     .filter((row) => services.length === 0 || services.some((name) => isOf(name)(row)))
-    .filter(({ State }) => flags.status?.includes(State) ?? (flags.all || State !== 'exited'));
+    .filter(({ State }) => (states.length > 0 ? states.includes(State) : flags.all || State !== 'exited'));
   context.stdout.write(textOf(rows, flags));
   const claims = objects.filter(({ kind }) => kind === 'PersistentVolumeClaim') as PersistentVolumeClaim[];
   for (const text of [...lostWriters(claims), ...recentFailovers(claims, context.clock.nowMs())])

@@ -7,13 +7,18 @@ import { safeSuffix, systemRandom } from '../../base/random.js';
 import { DEFAULT_STORAGE_CLASS } from '../../compose/translate/claims.js';
 import { objectName } from '../../compose/translate/names.js';
 import type { Stored } from '../../api/object.js';
-import type { DeployedProject } from '../compose/operations/deployed.js';
+import { finishedOneOffs } from '../../compose/deploy/plans/orphans.js';
+import { isWorkload } from '../../compose/deploy/project-client.js';
+import { containerNamesOf, type DeployedProject } from '../compose/operations/deployed.js';
+import { extrasOf, type RunExtras } from '../compose/run-extras.js';
 import { OneOffSession } from '../compose/operations/one-off-session.js';
 import { setUp, type Setup } from '../../compose/deploy/commands/one-off-setup.js';
-import { oneOffObjects, oneOffPod, withOverrides } from '../../compose/deploy/commands/one-off.js';
+import { oneOffNames, oneOffObjects, oneOffPod, withOverrides } from '../../compose/deploy/commands/one-off.js';
 import {
   acceptOption,
   addProjectOptions,
+  addSpellings,
+  TTY_SPELLINGS,
   ignoreFlags,
   repeated,
   timeoutOf,
@@ -25,10 +30,14 @@ import { openSession, sourceOf } from '../compose/session.js';
 import { withProjectValues } from '../compose/variables.js';
 import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { SilentExit, UsageError } from '../failure.js';
+import { CliError, SilentExit, UsageError } from '../failure.js';
 import { wantsTerminal } from '../remote-command.js';
 
-interface Flags extends ProjectFlags {
+interface Flags extends ProjectFlags, RunExtras {
+  readonly stdin?: boolean;
+  readonly useAliases?: true;
+  readonly removeOrphans?: true;
+  readonly pull?: string;
   readonly rm?: true;
   readonly detach?: true;
   readonly tty?: boolean;
@@ -62,6 +71,22 @@ export function configure(command: Command, context: CliContext): void {
     .option('-T, --no-tty', 'Allocate no TTY')
     .addOption(new Option('-i, --interactive').hideHelp())
     .option('-e, --env <name=value>', 'Set a variable; repeatable', repeated)
+    .option('--env-from-file <path>', 'Set the variables of this file; repeatable', repeated)
+    .option('-v, --volume <mount>', 'Add a mount, written as in the file; repeatable', repeated)
+    .addOption(new Option('--volumes <mount>').argParser(repeated).hideHelp())
+    .option('-l, --label <name=value>', 'Add a label; repeatable', repeated)
+    .option('--cap-add <name>', 'Add a capability; repeatable', repeated)
+    .option('--cap-drop <name>', 'Drop a capability; repeatable', repeated)
+    .option('--use-aliases', "Answer to the service's names; it must not be deployed")
+    .option('--remove-orphans', 'First remove the one-off containers that have finished')
+    .addOption(
+      new Option('--pull <when>', "always: pull the service's image first").choices([
+        'always',
+        'missing',
+        'never',
+        'policy',
+      ]),
+    )
     .option('-u, --user <user>', 'Run as this user, or USER:GROUP')
     .option('-w, --workdir <dir>', 'Working directory')
     .option('--entrypoint <command>', "Replace the image's entrypoint")
@@ -73,7 +98,8 @@ export function configure(command: Command, context: CliContext): void {
     .addOption(acceptOption())
     .option('--storage-class <name>', 'Storage class of new volumes', DEFAULT_STORAGE_CLASS)
     .option('--timeout <duration>', 'How long the container and its dependencies may take to start', '5m');
-  ignoreFlags(command, '--quiet-pull');
+  ignoreFlags(command, '--quiet-pull', '--quiet-build', '-q, --quiet', '--interactive=true');
+  addSpellings(command, { ...TTY_SPELLINGS, '--interactive=false': { stdin: false } });
   // Docker Compose tells the two meanings of -p by its place. No project's name has a colon.
   command.options
     .find(({ short }) => short === '-p')
@@ -99,18 +125,25 @@ async function run(key: string, command: readonly string[], flags: Flags, contex
   const isAttached = !flags.detach;
   const tty = isAttached && wantsTerminal(flags.tty, true, context);
   const written = projectWith([key], flags, context);
-  const overrides = { ...flags, command, variables: variablesOf(withProjectValues(flags.env, written), context) };
+  const variables = variablesOf(withProjectValues(flags.env, written), context);
+  const overrides = { ...flags, command, variables, more: explained(() => extrasOf(flags, written, context)) };
   const project = explained(() => withOverrides(written, key, overrides));
   // Standard output belongs to the command.
   const quiet = { ...context, stdout: context.stderr };
   const { deployed, session } = await openSession(flags, quiet, project);
-  const source = sourceOf(project, deployed, quiet, { storageClass: flags.storageClass });
+  const source = sourceOf(project, deployed, quiet, { storageClass: flags.storageClass }, { build: flags.build });
+  const { client } = deployed;
+  if (flags.useAliases && containerNamesOf((await client.running()).filter(isWorkload)).includes(objectName(key)))
+    throw new CliError(
+      `--use-aliases: the names of ${key} belong to its deployment; remove that with skein rm --stop ${key}`,
+    );
+  if (flags.removeOrphans) await client.remove(finishedOneOffs(await client.pods()), session.timeoutMs);
   const setup = await setUp(session, source, { ...flags, key });
   const name = flags.name ? objectName(flags.name) : `${objectName(key)}-run-${safeSuffix(systemRandom, 5)}`;
   const { items } = await deployed.http.list(PODS, { namespace: deployed.client.namespace });
   const pod = oneOffPod(
     setup.service,
-    { name, stdin: isAttached, tty, isAttached, isPublished: publishes(flags) },
+    { name, stdin: flags.stdin !== false, tty, isAttached, isPublished: publishes(flags) },
     items,
   );
   const exitCode = await runPod(deployed, pod, setup, flags, context);
@@ -133,7 +166,8 @@ async function runPod(
   let isKept = false;
   try {
     const pod = await http.create(PODS, wanted);
-    for (const object of oneOffObjects(pod, service, translation, await client.objects(), publishes(flags)))
+    const objects = oneOffObjects(pod, service, translation, await client.objects(), publishes(flags));
+    for (const object of [...objects, ...(flags.useAliases ? oneOffNames(pod, service) : [])])
       owned.push(await client.apply(object));
     signal.throwIfAborted();
     await client.patch(pod, { spec: { schedulingGates: null } });

@@ -12,6 +12,7 @@ import { DEFAULT_STORAGE_CLASS } from '../../compose/translate/claims.js';
 import { objectsOf, translate } from '../../compose/translate/translate.js';
 import { Warnings } from '../../compose/warnings.js';
 import { addBuildOptions, type BuildFlags } from '../compose/build-flags.js';
+import type { AttachFlags } from '../compose/operations/attached.js';
 import { dockerDataFor } from '../compose/import/leftovers.js';
 import {
   acceptOption,
@@ -19,7 +20,7 @@ import {
   ignoreFlags,
   repeated,
   stopTimeOption,
-  timeoutOf,
+  stopTimeOf,
 } from '../compose/project-flags.js';
 import { diskFiles, explained, namespaceOf, printWarnings, projectWith } from '../compose/project.js';
 import { openSession, sourceOf, type SessionFlags } from '../compose/session.js';
@@ -31,14 +32,13 @@ import { jsonText, yamlText } from '../printers/documents.js';
 import { printable } from '../printers/printable.js';
 import { printProblems } from '../problems.js';
 
-interface Flags extends SessionFlags, ExposureFlags, BuildFlags {
+interface Flags extends SessionFlags, ExposureFlags, BuildFlags, AttachFlags {
   readonly dryRun?: 'client' | 'server';
   readonly output?: 'yaml' | 'json';
   readonly storageClass: string;
   readonly waitTimeout?: string;
   readonly rollback?: boolean;
   readonly pull?: true | string;
-  readonly build?: boolean;
   readonly deps: boolean;
   readonly recreate: boolean;
   readonly forceRecreate?: true;
@@ -60,6 +60,10 @@ export function configure(command: Command, context: CliContext): void {
     .option('--no-build', 'Use the images of the last build')
     .option('--scale <service=number>', 'Number of replicas; repeatable', repeated)
     .option('--remove-orphans', 'Also remove services that were deployed from other files')
+    .option('--abort-on-container-exit', 'Print the logs until a container exits, stop all, and exit with its code')
+    .option('--abort-on-container-failure', 'The same, but only when one fails')
+    .option('--exit-code-from <service>', "As --abort-on-container-exit, with this service's code")
+    .addOption(new Option('--no-log-prefix').hideHelp())
     .addOption(new Option('--wait-timeout <seconds>').hideHelp())
     .addOption(stopTimeOption())
     .option('--isolate', "Let only a service's networks reach its unpublished ports (default for a new project)")
@@ -92,8 +96,10 @@ export function configure(command: Command, context: CliContext): void {
       new Option('-o, --output <format>', 'Output format of --dry-run (default: yaml)').choices(['yaml', 'json']),
     );
   ignoreFlags(command, '-d, --detach', '--wait', '--quiet-pull', '--quiet-build', '--no-color', '-y, --yes');
+  ignoreFlags(command, '--menu', '--menu=false', '--menu=true', '--attach-dependencies', '--timestamps');
   addConnectionOptions(addBuildOptions(command)).action((services: string[], flags: Flags) => {
     const timeout = flags.waitTimeout === undefined ? flags.timeout : `${flags.waitTimeout}s`;
+    if (/^\d+$/.test(flags.timeout)) flags = { t: flags.timeout, ...flags };
     // In `--pull web`, the word is a service.
     if (typeof flags.pull === 'string' && !['always', 'missing', 'never', 'policy'].includes(flags.pull))
       return run([flags.pull, ...services], { ...flags, timeout, pull: true }, context);
@@ -115,7 +121,9 @@ function scaled(project: Project, text: string): Project {
 }
 
 async function run(services: readonly string[], flags: Flags, context: CliContext): Promise<void> {
-  const timeoutMs = timeoutOf(flags);
+  const { timeoutMs } = stopTimeOf(flags);
+  const isAttached = (flags.abortOnContainerExit ?? flags.abortOnContainerFailure ?? flags.exitCodeFrom) !== undefined;
+  if (isAttached && flags.detach) throw new UsageError('--detach cannot be used with a flag that waits for an exit');
   if (flags.output && flags.dryRun !== 'client') throw new UsageError('--output needs --dry-run=client');
   if (flags.forceRecreate && !flags.recreate)
     throw new UsageError('--force-recreate cannot be used with --no-recreate');
@@ -148,6 +156,7 @@ async function run(services: readonly string[], flags: Flags, context: CliContex
     services,
     warnings,
     isDryRun,
+    isAttached,
     recreate: flags.forceRecreate ? 'always' : flags.recreate ? 'changed' : 'never',
     undo: flags.rollback === undefined ? 'if-safe' : flags.rollback ? 'always' : 'never',
     pull: flags.pull === true || flags.pull === 'always' || undefined,
@@ -165,8 +174,13 @@ async function run(services: readonly string[], flags: Flags, context: CliContex
         })),
     dockerData: async (claims) => (imports ? [] : dockerDataFor(project, claims, context)),
   };
+  const source = sourceOf(project, deployed, context, common, flags);
   try {
-    await up(session, sourceOf(project, deployed, context, common, flags), request);
+    if (isAttached && !isDryRun) {
+      const { upUntilExit } = await import('../compose/operations/attached.js');
+      return await upUntilExit({ session, source, request, deployed }, flags, context);
+    }
+    await up(session, source, request);
   } catch (error) {
     if (error instanceof ReportedError) await printProblems(deployed.http, namespace, context);
     throw error;

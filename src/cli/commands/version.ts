@@ -7,7 +7,9 @@ import { packageVersion } from '../../platform/host/package-version.js';
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
     .option('--client', 'Only the version of this program')
-    .action(async (flags: ConnectionFlags & { client?: true }) => {
+    .option('--short', 'Only the number of that version')
+    .action(async (flags: ConnectionFlags & { client?: true; short?: true }) => {
+      if (flags.short) return void context.stdout.write(`${packageVersion()}\n`);
       context.stdout.write(`Client Version: v${packageVersion()}\n`);
       if (flags.client) return;
       const { client } = await connect(flags, context);

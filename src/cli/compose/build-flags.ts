@@ -7,7 +7,15 @@ export interface BuildFlags {
   readonly buildDisk?: string;
   readonly buildTimeout?: string;
   /** Those of `skein build`, for all services. */
-  readonly again?: { readonly noCache: boolean; readonly pull: boolean };
+  readonly again?: {
+    readonly noCache: boolean;
+    readonly pull: boolean;
+    readonly push: boolean;
+    readonly variables: readonly (readonly [name: string, value: string])[];
+    readonly ssh: readonly string[];
+  };
+  /** `--build` was given, which in Docker Compose replaces the image of `build --build-arg`. */
+  readonly build?: boolean | undefined;
 }
 
 export const addBuildOptions = (command: Command): Command =>

@@ -3,6 +3,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { parseRepository } from '../../api/registry/names.js';
 import type { Project } from '../../compose/read/project.js';
+import { serviceIn } from '../../compose/read/build-order.js';
+import { textAt } from '../../compose/read/tree.js';
 import { invocationOf, type Build } from '../../compose/translate/builds.js';
 import { objectName } from '../../compose/translate/names.js';
 import type { CliContext } from '../context.js';
@@ -11,6 +13,7 @@ import { builderOf } from '../git/settings.js';
 import { pushImage } from '../../compose/images/push.js';
 import { printable } from '../printers/printable.js';
 import { OWN_ARCH } from '../release-archives.js';
+import { BuildArguments } from './build-arguments.js';
 import type { BuildFlags } from './build-flags.js';
 import { buildOnNode, checkGrant, grantedNode } from './node-builds.js';
 import type { DeployedProject } from './operations/deployed.js';
@@ -26,7 +29,8 @@ async function dockerBuild(build: Build, context: CliContext): Promise<void> {
   }
   const docker = spawn('docker', args, { env });
   await once(docker, 'spawn').catch((cause: unknown) => {
-    const lack = `${service} has build, which needs Docker on this machine: ${systemText(cause)}`;
+    const why = (cause as NodeJS.ErrnoException).code === 'ENOENT' ? 'docker is not in the PATH' : systemText(cause);
+    const lack = `${service} has build, which needs Docker on this machine: ${why}`;
     throw new CliError(`${lack}; or build in the cluster, with --build-on NODE`, 1, { cause });
   });
   // Docker may fail before it reads its input; its exit code reports that.
@@ -35,6 +39,30 @@ async function dockerBuild(build: Build, context: CliContext): Promise<void> {
     output.setEncoding('utf8').on('data', (text: string) => context.stderr.write(text));
   const [code] = (await once(docker, 'close')) as [number | null];
   if (code !== 0) throw new CliError(`${service}: docker build failed`);
+}
+
+/** Pushes images from the user's Docker to the registries in their names, with that user's logins. */
+export async function pushToRegistries(
+  builds: readonly Build[],
+  { project, ignoresFailures = false }: { project: Project; ignoresFailures?: boolean | undefined },
+  context: CliContext,
+): Promise<void> {
+  for (const { service, tag, args } of builds) {
+    if (!textAt(serviceIn(project, service), 'image')) {
+      context.stdout.write(`${service}: skipped, since it names no image\n`);
+      continue;
+    }
+    for (const name of new Set([tag, ...args.flatMap((arg) => /^--tag=(.*)/.exec(arg)?.[1] ?? [])])) {
+      context.stdout.write(`${service}: pushing ${printable(name)}\n`);
+      const docker = spawn('docker', ['push', '--', name], { env: context.env, stdio: ['ignore', 'pipe', 'pipe'] });
+      docker.stdout.on('data', (data: Buffer) => context.stdout.write(data));
+      docker.stderr.on('data', (data: Buffer) => context.stderr.write(data));
+      const [code] = (await once(docker, 'close').catch((cause: unknown) => {
+        throw new CliError("pushing to another registry than the cluster's needs Docker on this machine", 1, { cause });
+      })) as [number | null];
+      if (code !== 0 && !ignoresFailures) throw new CliError(`${service}: docker push failed`);
+    }
+  }
 }
 
 /** Whether `docker` can be started. A missing engine is left for the build to report. */
@@ -66,9 +94,19 @@ export async function buildImages(
   if (builds.length === 0) return images;
   const nodes = await architecturesOf(http);
   const builder = await builderFor(deployed, flags, context);
-  const more = [...(flags.again?.noCache ? ['--no-cache'] : []), ...(flags.again?.pull ? ['--pull'] : [])];
-  for (const build of builds) {
-    const { service } = build;
+  const { noCache, pull, push, ssh = [] } = flags.again ?? {};
+  if (builder && (ssh.length > 0 || push))
+    throw new CliError(`--${push ? 'push' : 'ssh'} needs a build with your Docker`);
+  const more = [...(noCache ? ['--no-cache'] : []), ...(pull ? ['--pull'] : []), ...ssh.map((one) => `--ssh=${one}`)];
+  const extra = await BuildArguments.read(client, flags);
+  const ordered = new Map(builds.flatMap((one) => [...one.bases, one]).map((one) => [one.service, one]));
+  for (const [service, written] of ordered) {
+    const variables = extra.of(service);
+    const build = { ...written, bases: [], variables: new Map([...written.variables, ...variables]) };
+    if (!flags.again && variables.length > 0) {
+      const names = printable(variables.map(([name]) => name).join(', '));
+      context.stdout.write(`${service}: using ${names} of the last skein build; --build drops them\n`);
+    }
     const repository = parseRepository(`${client.namespace}/${objectName(service)}`);
     if (!repository) throw new CliError(`${service} cannot be the name of an image`);
     context.stdout.write(`${service}: building${builder ? ` on ${builder.node}` : ''}\n`);
@@ -79,10 +117,12 @@ export async function buildImages(
     if (!builder) await dockerBuild(forNodes({ ...build, args: [...more, ...build.args] }, nodes, OWN_ARCH), context);
     const docker = build.tag.split('/').at(-1)?.includes(':') ? build.tag : `${build.tag}:latest`;
     const { image, blobs, sentBlobs, sentBytes } = await (builder
-      ? buildOnNode(deployed, context, { ...flags, project, service, builder, repository, check })
+      ? buildOnNode(deployed, context, { ...flags, project, service, builder, repository, check, variables, images })
       : pushImage(http.connection, { docker }, { repository, tag: 'latest', isBuilt: true, check }, context));
     context.stdout.write(`${service}: sent ${sentBlobs} of ${blobs} blobs (${(sentBytes / 2 ** 20).toFixed(1)} MiB)\n`);
     images.set(service, image);
+    await extra.keep(service);
   }
-  return images;
+  // A base is deployed only if it was asked for.
+  return new Map([...images].filter(([key]) => builds.some(({ service }) => service === key)));
 }

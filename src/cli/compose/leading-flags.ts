@@ -1,6 +1,9 @@
 /** Docker Compose takes the flags that choose a project before the command: `skein -f prod.yaml up`. */
 
-const COMMANDS = 'up down ps run restart rollback rewind cancel history stop start pull build logs exec'.split(' ');
+const COMMANDS = [
+  ...'up down ps run restart rollback rewind cancel history stop start pull build logs exec'.split(' '),
+  ...'config cp kill rm push version'.split(' '),
+];
 /** `logs`, `exec` and `run` give the short flags other meanings. */
 const SHORT = new Map([
   ['-f', '--file'],
@@ -8,6 +11,8 @@ const SHORT = new Map([
   ['-n', '--namespace'],
 ]);
 const LONG = [...SHORT.values(), '--project-directory', '--env-file', '--profile', '--kubeconfig', '--context'];
+/** These change how Docker Compose shows its progress, names containers or paces itself. */
+export const IGNORED = ['--progress <type>', '--ansi <when>', '--parallel <number>', '--compatibility'];
 
 /** Moves those flags behind the command, and drops a leading `compose`. Other command lines are returned unchanged. */
 export function withCommandFirst(args: readonly string[]): readonly string[] {
@@ -17,6 +22,9 @@ export function withCommandFirst(args: readonly string[]): readonly string[] {
     if (COMMANDS.includes(word)) return [word, ...moved, ...rest];
     const [flag = '', ...parts] = word.split('=');
     const name = SHORT.get(flag) ?? flag;
+    const ignored = IGNORED.find((one) => one.split(' ')[0] === name);
+    if (ignored?.includes(' ') && parts.length === 0) rest.shift();
+    if (ignored) continue;
     if (!LONG.includes(name)) break;
     moved.push(`${name}=${parts.length > 0 ? parts.join('=') : rest.shift()}`);
   }

@@ -6,7 +6,7 @@ import type { Pod } from '../../api/types/core-v1.js';
 import type { PolicyRule } from '../../api/types/rbac-v1.js';
 import { bytesText } from '../../base/bytes-text.js';
 import type { HttpClient } from '../../client/http-client.js';
-import { planBuild, type BuildPlan } from '../../compose/build/plan.js';
+import { planBuild, withServiceImages, type BuildPlan } from '../../compose/build/plan.js';
 import type { Project } from '../../compose/read/project.js';
 import type { CliContext } from '../context.js';
 import { DeployError } from '../../compose/deploy/environment.js';
@@ -47,8 +47,17 @@ export async function checkGrant(http: HttpClient, node: string): Promise<void> 
     throw new CliError(`you may not build on ${node}; an administrator allows it with skein access grant --build`);
 }
 
-function planOf(service: string, project: Project, again: BuildFlags['again']): BuildPlan {
-  const { options, ...plan } = explained(() => planBuild(service, project, diskBuildFiles));
+interface Wish extends Pick<BuildFlags, 'again'> {
+  readonly project: Project;
+  readonly service: string;
+  /** Build arguments from the command line. */
+  readonly variables: readonly (readonly [name: string, value: string])[];
+  /** Those that were built before it, by service. */
+  readonly images: ReadonlyMap<string, string>;
+}
+
+function planOf({ service, project, again, variables, images }: Wish): BuildPlan {
+  const { options, ...plan } = explained(() => withServiceImages(planBuild(service, project, diskBuildFiles), images));
   const sizeOf = ({ content }: BuildPlan['context'][number]) =>
     TAR_ENTRY_BYTES + (content && 'size' in content ? content.size : 0);
   const bytes = plan.context.reduce((sum, entry) => sum + sizeOf(entry), 0);
@@ -59,7 +68,9 @@ function planOf(service: string, project: Project, again: BuildFlags['again']): 
     );
   const noCache = options.noCache || again?.noCache === true;
   const pull = options.pull || again?.pull === true;
-  return { ...plan, options: { ...options, noCache, pull } };
+  const all = new Map([...options.args.map(({ name, value }) => [name, value] as const), ...variables]);
+  const args = Array.from(all, ([name, value]) => ({ name, value }));
+  return { ...plan, options: { ...options, args, noCache, pull } };
 }
 
 /** A node runs one build at a time. */
@@ -80,11 +91,10 @@ async function whenFree(deps: BuildDeps, builder: Builder & { pod: Pod }, reposi
 export async function buildOnNode(
   { http, client }: DeployedProject,
   { clock, stderr }: CliContext,
-  wanted: Pick<BuildFlags, 'again'> &
-    Pick<BuildDeps, 'check'> & { project: Project; service: string; builder: Builder; repository: Repository },
+  wanted: Wish & Pick<BuildDeps, 'check'> & { builder: Builder; repository: Repository },
 ): Promise<Pushed> {
   const { service, builder, repository, check } = wanted;
-  const plan = planOf(service, wanted.project, wanted.again);
+  const plan = planOf(wanted);
   const log = (text: string) => void stderr.write(text.split('\n').map(printable).join('\n'));
   const pod = holderOf(client.namespace, builder);
   try {

@@ -10,7 +10,7 @@ import { CliError } from '../failure.js';
 import type { BuildFlags } from './build-flags.js';
 import { environmentOf } from './environment.js';
 import { openProject, type DeployedProject } from './operations/deployed.js';
-import { timeoutOf, type ProjectFlags } from './project-flags.js';
+import { stopTimeOf, type ProjectFlags } from './project-flags.js';
 import { diskFiles, explained, loadProject } from './project.js';
 import { printable } from '../../base/printable.js';
 import { objectName } from '../../compose/translate/names.js';
@@ -33,12 +33,11 @@ function sayingOnInterrupt({ project, namespace }: Session['client'], context: C
 }
 
 export async function openSession(flags: SessionFlags, context: CliContext, project?: Project) {
-  const timeoutMs = timeoutOf(flags);
-  if (flags.t !== undefined) context.stderr.write('Warning: -t has no effect; set stop_grace_period in the file\n');
+  const times = stopTimeOf(flags);
   const deployed = await openProject(project ? { ...flags, projectName: project.name } : flags, context);
   const { client } = deployed;
   const whileOperating = () => sayingOnInterrupt(client, context);
-  const session: Session = { ...environmentOf(context), client, timeoutMs, accepts: flags.accept, whileOperating };
+  const session: Session = { ...environmentOf(context), client, ...times, accepts: flags.accept, whileOperating };
   return { deployed, session };
 }
 
@@ -78,10 +77,13 @@ function filesOf(flags: ProjectFlags, context: CliContext): Project | undefined 
   }
 }
 
-/** The action of `down`, `stop`, `start` or `restart`. */
+/** The action of a command that needs no files, such as `down` or `stop`. */
 export const lifecycleAction =
-  (command: (session: Session, request: LifecycleRequest) => Promise<void>, context: CliContext) =>
-  async (services: string[], flags: SessionFlags & Pick<LifecycleRequest, 'volumes'>): Promise<void> => {
+  <Flags>(
+    command: (session: Session, request: LifecycleRequest & Flags, deployed: DeployedProject) => Promise<void>,
+    context: CliContext,
+  ) =>
+  async (services: string[], flags: Flags & SessionFlags & Pick<LifecycleRequest, 'volumes'>): Promise<void> => {
     const project = filesOf(flags, context);
     const { deployed, session } = await openSession(flags, context, project);
     const isByName = flags.projectName !== undefined && (flags.file ?? flags.projectDirectory) === undefined;
@@ -90,5 +92,5 @@ export const lifecycleAction =
     const volumes = flags.volumes && (project !== undefined || flags.file === undefined);
     if (flags.volumes && !volumes)
       context.stderr.write('Warning: no volume is deleted, because a file cannot be read\n');
-    await command(session, { ...flags, services, isByName, source, volumes });
+    await command(session, { ...flags, services, isByName, source, volumes }, deployed);
   };

@@ -13,7 +13,8 @@ import { decodeText } from '../../base/text.js';
 import type { Files } from '../files.js';
 import { ComposeError, errorAt } from '../problems.js';
 import { isRemote } from '../read/long-forms.js';
-import type { Project } from '../read/project.js';
+import { SERVICE_CONTEXT, serviceIn } from '../read/build-order.js';
+import { variableOf, type Project } from '../read/project.js';
 import { child, entriesOf, itemsOf, textAt, textOf, type Tree } from '../read/tree.js';
 import { pathWrittenIn } from '../windows-paths.js';
 import { ignoredBy, searchedBy } from './dockerignore.js';
@@ -69,6 +70,19 @@ const pairsAt = (build: Tree, key: string) =>
     one.value === null ? [] : { name, value: textOf(one, name) },
   );
 
+const isImage = (context: string) => context.startsWith(IMAGE_CONTEXT) || context.startsWith(SERVICE_CONTEXT);
+
+/** Puts the images of other services, by service, in place of their names in `additional_contexts`. */
+export function withServiceImages<T extends BuildPlan>(plan: T, images: ReadonlyMap<string, string>): T {
+  const contexts = plan.options.contexts?.map(({ name, value }) => {
+    if (!value.startsWith(SERVICE_CONTEXT)) return { name, value };
+    const image = images.get(value.slice(SERVICE_CONTEXT.length));
+    if (!image) throw new ComposeError(`services.${plan.service}.build: ${value} has not been built`);
+    return { name, value: IMAGE_CONTEXT + image };
+  });
+  return contexts ? { ...plan, options: { ...plan.options, contexts } } : plan;
+}
+
 function secretsOf(build: Tree, project: Project, files: Files): BuildOptions['args'] {
   let room = MAX_SECRETS_BYTES;
   return itemsOf(child(build, 'secrets'), 'secrets').map((item) => {
@@ -78,7 +92,7 @@ function secretsOf(build: Tree, project: Project, files: Files): BuildOptions['a
     const variable = textAt(secret, 'environment');
     if (!variable && !(file && files.stat(file)?.kind === 'file'))
       throw errorAt(item.at, `the secret ${source} of a build needs a file that exists, or an environment variable`);
-    const content = Buffer.from(variable ? (project.lookup(variable) ?? '') : files.read(file, room + 1));
+    const content = Buffer.from(variable ? (variableOf(project, 'secrets', source) ?? '') : files.read(file, room + 1));
     if ((room -= content.length) < 0) throw errorAt(item.at, 'the secrets of a build are larger than 256 KiB');
     return { name: textAt(item, 'target') || source, value: content.toString('base64') };
   });
@@ -90,7 +104,7 @@ function optionsOf(service: Tree, build: Tree, project: Project, files: Files): 
   const secrets = secretsOf(build, project, files);
   const contexts = pairsAt(build, 'additional_contexts').map(({ name, value }) => ({
     name,
-    value: value.startsWith(IMAGE_CONTEXT) ? value : '',
+    value: isImage(value) ? value : '',
   }));
   const hosts = itemsOf(child(build, 'extra_hosts'), 'extra_hosts').map((one) => textOf(one, '').replace('=', ':'));
   return {
@@ -109,7 +123,7 @@ function optionsOf(service: Tree, build: Tree, project: Project, files: Files): 
 
 export function planBuild(name: string, project: Project, source: BuildFiles): BuildPlan {
   const { files, words } = source;
-  const service = child(child(project.model, 'services'), name) ?? project.model;
+  const service = serviceIn(project, name) ?? project.model;
   const build = child(service, 'build') ?? service;
   const refusal = (text: string) => errorAt(build.at, `services.${name}.build: ${text}`);
   const unsupported = UNSUPPORTED.find((one) => child(build, one)?.value);
@@ -131,7 +145,7 @@ export function planBuild(name: string, project: Project, source: BuildFiles): B
   if (content.length > MAX_DOCKERFILE_BYTES) throw refusal('its Dockerfile is larger than 1 MiB');
   const dockerfile = content.toString();
   const others = pairsAt(build, 'additional_contexts').flatMap(({ name: other, value }, index): TarEntry[] => {
-    if (value.startsWith(IMAGE_CONTEXT)) return [];
+    if (isImage(value)) return [];
     const entries = [{ name: '', type: 'directory' } as const, ...entriesIn(`the context ${other}`, value)];
     return entries.map((one) => ({ ...one, name: posix.join(CONTEXTS, String(index), one.name) }));
   });

@@ -7,6 +7,8 @@ import type { ProjectClient } from './project-client.js';
 export interface Session extends Environment {
   readonly client: ProjectClient;
   readonly timeoutMs: number;
+  /** Docker's `--timeout`: the seconds that containers get to stop, in place of their own. */
+  readonly stopSeconds?: number | undefined;
   /** `--accept`: the user accepts this command's warnings about data and exposure. */
   readonly accepts?: boolean | undefined;
   /** Decides about those warnings in place of the project's record, and stops the command by rejecting. */

@@ -60,12 +60,12 @@ export function merge(base: Tree, later: Tree, key = ''): Tree {
 }
 
 /** Removes reset values and duplicate items. */
-export function settle({ at, value }: Tree, key = ''): Tree {
+export function settle({ at, value, variable }: Tree, key = ''): Tree {
   if (isEntries(value)) {
     const kept = [...value].filter(([, tree]) => tree.tag !== 'reset');
     return { at, value: new Map(kept.map(([name, tree]) => [name, settle(tree, name)])) };
   }
-  if (!isItems(value)) return { at, value };
+  if (!isItems(value)) return variable === undefined ? { at, value } : { at, value, variable };
   const items = value.filter(({ tag }) => tag !== 'reset').map((item) => settle(item));
   return { at, value: REPLACED.has(key) ? items : distinct(key, items) };
 }

@@ -80,6 +80,20 @@ class Extensions {
   }
 }
 
+/** The `environment` of a secret or a config is read later, when only the top project's variables are left. */
+function withVariables(model: Tree, lookup: Lookup): Tree {
+  const noted = (definition: Tree) => {
+    const name = child(definition, 'environment');
+    if (typeof name?.value !== 'string') return definition;
+    return withEntries(definition, [['environment', { ...name, variable: name.variable ?? lookup(name.value) }]]);
+  };
+  const sections = ['secrets', 'configs'].flatMap((key) => {
+    const section = child(model, key);
+    return section ? [[key, mapEntries(section, key, noted)] as const] : [];
+  });
+  return withEntries(model, sections);
+}
+
 function included(entry: Tree, setting: Setting): Tree {
   const { sources, parents } = setting;
   const long = isEntries(entry.value) ? entry : withFields(entry, { path: textOf(entry, 'an item of include') });
@@ -107,7 +121,7 @@ function included(entry: Tree, setting: Setting): Tree {
   );
   const lookup = (name: string) => setting.lookup(name) ?? own.get(name);
   const documents = paths.flatMap((path) => sources.yaml(path, entry.at).map((tree) => ({ path, tree })));
-  const model = readModel(documents, { ...setting, directory, lookup });
+  const model = withVariables(readModel(documents, { ...setting, directory, lookup }), lookup);
   sources.budget.spend('values', sizeOf(model), entry.at);
   return model;
 }

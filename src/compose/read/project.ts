@@ -40,6 +40,12 @@ export interface Project {
   readonly isPreview?: true;
 }
 
+/** The value of the variable that a secret or a config names in `environment`. */
+export function variableOf({ model, lookup }: Project, section: 'secrets' | 'configs', key: string) {
+  const definition = child(child(model, section), key);
+  return child(definition, 'environment')?.variable ?? lookup(textAt(definition, 'environment'));
+}
+
 export const NAMES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
 const OVERRIDES = [
   'compose.override.yml',

@@ -10,6 +10,8 @@ export interface Tree {
   readonly value: Scalar | readonly Tree[] | Entries;
   /** `!reset` and `!override`: how it merges with earlier files. */
   readonly tag?: 'reset' | 'override' | undefined;
+  /** On the name of a variable in an included file: the value that it has there. */
+  readonly variable?: string | undefined;
 }
 
 export const isEntries = (value: Tree['value'] | undefined): value is Entries => value instanceof Map;

@@ -1,9 +1,13 @@
 /** `build` as the arguments of `docker build`. */
 import { posix } from 'node:path';
+import { IMAGE_CONTEXT } from '../../api/skein/builds.js';
+import { buildOrder, SERVICE_CONTEXT, serviceIn } from '../read/build-order.js';
 import { isRemote } from '../read/long-forms.js';
+import { variableOf, type Project } from '../read/project.js';
+import { imageOf } from '../read/resolved.js';
 import { nativePath, pathWrittenIn } from '../windows-paths.js';
 import { definitionOf, type Context } from './draft.js';
-import type { Field } from './field.js';
+import { Field } from './field.js';
 
 export interface Build {
   readonly service: string;
@@ -17,15 +21,29 @@ export interface Build {
   readonly input: string | undefined;
   /** Secrets that the build reads from its environment. */
   readonly env: Readonly<Record<string, string>>;
+  /** The builds whose images it uses, directly or not, each after its own. */
+  readonly bases: readonly Omit<Build, 'bases'>[];
 }
 
+const tagOf = (project: Project, key: string) => imageOf(project, key, serviceIn(project, key));
+
 export function buildOf(key: string, service: Field, context: Context): Build | undefined {
+  if (!service.get('build').isSet) return undefined;
+  const bases = buildOrder(context.project, [key])
+    .slice(0, -1)
+    .map((base) => {
+      const tree = serviceIn(context.project, base) ?? context.project.model;
+      return ownBuildOf(base, new Field(tree, ['services', base], () => undefined), context);
+    });
+  return { ...ownBuildOf(key, service, context), bases };
+}
+
+function ownBuildOf(key: string, service: Field, context: Context): Omit<Build, 'bases'> {
   const build = service.get('build');
-  if (!build.isSet) return undefined;
   const directory = build.get('context').required();
   if (directory.startsWith('service:'))
     throw build.get('context').error("another service's image cannot be the context");
-  const tag = service.get('image').text() ?? `${context.project.name}-${key}`.toLowerCase();
+  const tag = tagOf(context.project, key);
   // Only a name with a slash can be that of a project's published image.
   if (tag.includes('/') && !['build', 'never'].includes(service.get('pull_policy').text() ?? ''))
     build.warn(`it is always built, whereas Docker would first try to pull ${tag}; remove build to use that image`);
@@ -60,11 +78,11 @@ export function buildOf(key: string, service: Field, context: Context): Build | 
       .flatMap(([name, value]) => (value.isSet ? [[name, value.text() ?? ''] as const] : [])),
   );
   pass('label', ...pairs('labels'));
-  for (const [, other] of build.get('additional_contexts').entries()) {
-    if (other.required().startsWith('service:')) throw other.error("another service's image cannot be a context");
+  for (const [name, other] of build.get('additional_contexts').entries()) {
+    const place = other.required();
+    const base = place.startsWith(SERVICE_CONTEXT) ? place.slice(SERVICE_CONTEXT.length) : undefined;
+    pass('build-context', `${name}=${base ? IMAGE_CONTEXT + tagOf(context.project, base) : nativePath(place)}`);
   }
-  for (const [name, other] of build.get('additional_contexts').entries())
-    pass('build-context', `${name}=${nativePath(other.required())}`);
   pass('tag', ...build.get('tags').texts());
   pass('cache-from', ...build.get('cache_from').texts());
   pass('cache-to', ...build.get('cache_to').texts());
@@ -77,7 +95,8 @@ export function buildOf(key: string, service: Field, context: Context): Build | 
     const source = item.get('source').required();
     const secret = definitionOf(context, 'secrets', source, item);
     const variable = secret.get('environment').text();
-    if (variable !== undefined) env[`SKEIN_BUILD_SECRET_${index}`] = context.project.lookup(variable) ?? '';
+    if (variable !== undefined)
+      env[`SKEIN_BUILD_SECRET_${index}`] = variableOf(context.project, 'secrets', source) ?? '';
     const from =
       variable === undefined ? `src=${nativePath(secret.get('file').required())}` : `env=SKEIN_BUILD_SECRET_${index}`;
     // The value of this flag is a line of CSV.
@@ -120,7 +139,7 @@ export interface Invocation {
  * Every user of a machine can read a command line, so a build argument is only named there, and Docker takes it from
  * its environment.
  */
-export function invocationOf({ args, variables, env }: Build, shell: Environment): Invocation {
+export function invocationOf({ args, variables, env }: Omit<Build, 'bases'>, shell: Environment): Invocation {
   const hidden = new Map([...variables].filter(([name, value]) => fitsEnvironment(name) || shell[name] === value));
   const flags = Array.from(variables, ([name, value]) => `--build-arg=${hidden.has(name) ? name : `${name}=${value}`}`);
   return {

@@ -51,6 +51,8 @@ function referenceOf({ key, service, context }: Draft, builds: readonly Build[])
     const unpushed = `${CLUSTER_REGISTRY}/${context.namespace}/${objectName(build.service)}:latest`;
     return context.options.images?.get(build.service) ?? unpushed;
   }
+  if (service.has('provider'))
+    throw service.error('provider names a plugin of Docker Compose, which skein does not run');
   if (!image) throw service.error('it needs image or build');
   return image;
 }

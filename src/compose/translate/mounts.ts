@@ -2,6 +2,7 @@
 import { posix } from 'node:path';
 import { COPIED_VOLUMES, DOCKER_SOCKET, FILLED_VOLUMES, isTmpfsOption } from '../../api/skein/docker-annotations.js';
 import { quote } from '../problems.js';
+import { variableOf } from '../read/project.js';
 import { attach, isMounted, type Placement, type Source } from './attach.js';
 import { addEmptyDirectories, addInnerVolumes, bindMount, noteBackup, noteHostPath } from './binds.js';
 import { donorsOf } from './dependencies.js';
@@ -90,11 +91,11 @@ function volumeMount(draft: Draft, mount: Field, placement: Placement): void {
   if (source.hostPath) noteBackup(draft, name, volume.get('x-skein'), { ...placement, ...present({ readOnly }) });
 }
 
-function grantedContent({ context }: Draft, definition: Field): Buffer {
+function grantedContent({ context }: Draft, definition: Field, value: string | undefined): Buffer {
   if (definition.get('file').isSet)
     return readContent(context, definition.get('file').required(), definition.get('file'));
   const variable = definition.get('environment').text();
-  const text = variable === undefined ? definition.get('content').text() : context.project.lookup(variable);
+  const text = variable === undefined ? definition.get('content').text() : value;
   if (text !== undefined) return Buffer.from(text);
   throw definition.error(
     variable === undefined ? 'it needs file, environment, content or external' : `the variable ${variable} is not set`,
@@ -123,7 +124,7 @@ function grant(draft: Draft, section: 'secrets' | 'configs', item: Field): void 
     attach(draft, { projected: { sources: [isSecret ? { secret: external } : { configMap: external }] } }, placement);
     return;
   }
-  const content = grantedContent(draft, definition);
+  const content = grantedContent(draft, definition, variableOf(draft.context.project, section, key));
   const source = projectedFiles(draft, [{ path, mode, content }]);
   const volume = attach(draft, source, placement);
   if (own ?? needsParts(content)) draft.annotate(COPIED_VOLUMES, volume);

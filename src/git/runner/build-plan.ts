@@ -64,3 +64,11 @@ export function planBuild(
   });
   return { ...plan, digest: digestOf(plan, key) };
 }
+
+/** `images` has those that are built so far, by service. A new image of a base is a reason to build again. */
+export function withBases(plan: BuildPlan, images: ReadonlyMap<string, string>): BuildPlan {
+  const based = plans.withServiceImages(plan, images);
+  const [before, after] = [plan, based].map(({ options }) => JSON.stringify(options.contexts ?? []));
+  if (before === after) return plan;
+  return { ...based, digest: createHmac('sha256', plan.digest).update(String(after)).digest('hex').slice(0, 32) };
+}

@@ -24,6 +24,7 @@ import { ComposeError } from '../../compose/problems.js';
 import { translate } from '../../compose/translate/translate.js';
 import { byHash, linesOf, type Warning } from '../../compose/warnings.js';
 import type { TreeFiles } from '../repository/tree.js';
+import { withBases } from './build-plan.js';
 import { BuilderUnavailable, buildImage, isInRegistry } from './builds.js';
 import { abandon, isPending, postCommitStatus } from './commit-status.js';
 import { failureText, type Run } from './context.js';
@@ -197,7 +198,8 @@ class Attempt {
   /** A second build of the same files would be another image, which restarts services and repeats Jobs. */
   private async build(plans: Inputs['builds']): Promise<Map<string, string>> {
     const images = new Map<string, string>();
-    for (const plan of plans) {
+    for (const written of plans) {
+      const plan = withBases(written, images);
       const { service, digest } = plan;
       const { built = [] } = this.state;
       let image = built.find((one) => one.service === service && one.digest === digest)?.image;
@@ -262,7 +264,7 @@ export async function deploy(run: Run, revision: Revision, target: Target): Prom
   const before = status.of(namespace);
   const files = filesOf(run, revision);
   const prepared = prepare(run, revision, files, target);
-  const mask = maskOf(run.keys, files.secrets);
+  const mask = maskOf(run.keys, files.secrets, settings.previews && `.${settings.previews.domain}`);
   const digest = prepared instanceof ComposeError ? shortHash(mask(prepared.message)) : prepared.digest;
   const head = settings.previews && commit;
   const { pin } = target;

@@ -18,7 +18,8 @@ function valueIn(line: string): string {
 
 export type Mask = (text: string) => string;
 
-export function maskOf(keys: Keys, decrypted: Iterable<string> = []): Mask {
+/** A value that is part of `known`, such as the domain of the previews in the source's settings, is no secret. */
+export function maskOf(keys: Keys, decrypted: Iterable<string> = [], known = ''): Mask {
   const stored = Object.entries(keys).flatMap(([key, json]) =>
     isVariablesKey(key) ? [...variablesIn(json).values()] : [],
   );
@@ -28,7 +29,7 @@ export function maskOf(keys: Keys, decrypted: Iterable<string> = []): Mask {
     .flatMap((line) => [line.trim(), valueIn(line)])
     // A container gets an unquoted value without what looks like a variable in it.
     .flatMap((value) => [value, value.replaceAll(/\$[A-Za-z_]\w*/g, '')])
-    .filter((value) => value.length >= SHORTEST_SECRET);
+    .filter((value) => value.length >= SHORTEST_SECRET && !known.includes(value));
   const secrets = [...new Set([keys.token ?? [], keys.statusToken ?? [], values].flat())]
     .slice(0, MAX_SECRETS)
     .sort((a, b) => b.length - a.length);

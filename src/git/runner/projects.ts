@@ -15,6 +15,7 @@ import { refused } from '../repository/remote.js';
 import { decryptTree } from '../repository/secrets.js';
 import { TreeFiles, type Directory } from '../repository/tree.js';
 import type { Keys } from '../source.js';
+import { buildOrder, serviceIn } from '../../compose/read/build-order.js';
 import { planBuild, type BuildPlan } from './build-plan.js';
 import { asPreview } from './preview-project.js';
 import { addEnvFile, refuseProductionValues, storedVariables, withPreviewFiles } from './variables.js';
@@ -45,17 +46,42 @@ export async function revisionOf({ settings, keys }: Reader, commit: Commit, bra
 export const filesOf = ({ source }: Reader, { decrypted }: Revision): TreeFiles =>
   new TreeFiles(decrypted, `${REPOSITORIES}/${source.name}`);
 
-function matching(directory: Directory, [pattern, ...rest]: readonly string[], path: string): [string, Directory][] {
-  if (pattern === undefined || pattern === '.') return [[path, directory]];
-  return [...directory.entries].flatMap(([name, entry]) =>
-    entry.kind === 'directory' && matchesWildcard(pattern, name) ? matching(entry, rest, posix.join(path, name)) : [],
-  );
+/** Links are followed. A directory that several paths lead to counts once, under its own path if that is among them. */
+function matching(root: Directory, patterns: readonly string[]): [string, Directory][] {
+  const tree = new TreeFiles(root, REPOSITORIES);
+  function step(path: string, { entries }: Directory, pattern: string): [string, Directory][] {
+    return [...entries].flatMap(([name, entry]) => {
+      if (!matchesWildcard(pattern, name)) return [];
+      try {
+        const found = entry.kind === 'link' ? tree.find(posix.join(REPOSITORIES, path, name))?.entry : entry;
+        return found?.kind === 'directory' ? [[posix.join(path, name), found]] : [];
+      } catch (error) {
+        // A link out of the repository may be anything, unless the source names it.
+        if (!(error instanceof ComposeError)) throw error;
+        if (pattern === name) throw refused(error.message);
+        return [];
+      }
+    });
+  }
+  const realOf = (path: string) =>
+    posix.relative(REPOSITORIES, tree.find(posix.join(REPOSITORIES, path))?.realPath ?? '') || '.';
+  function distinct(found: readonly [string, Directory][]): [string, Directory][] {
+    const byPlace = new Map<string, [string, Directory]>();
+    for (const [path, directory] of found) {
+      const real = realOf(path);
+      if (real === path || !byPlace.has(real)) byPlace.set(real, [path, directory]);
+    }
+    return [...byPlace.values()];
+  }
+  const below = (found: [string, Directory][], pattern: string) =>
+    pattern === '.' ? found : distinct(found.flatMap(([path, directory]) => step(path, directory, pattern)));
+  return distinct(patterns.flatMap((pattern) => pattern.split('/').reduce(below, [['.', root]])));
 }
 
 /** The directories that match the source's paths and have a Compose file. */
 export function directoriesIn(root: Directory, { paths, files }: GitSettings): string[] {
   const names = files?.slice(0, 1).map((path) => path.split('/', 1)[0] ?? '') ?? NAMES;
-  const found = [...new Map(paths.flatMap((pattern) => matching(root, pattern.split('/'), '.')))]
+  const found = matching(root, paths)
     .filter(([, { entries }]) => names.some((name) => entries.has(name)))
     .map(([path]) => path);
   if (found.length > MAX_PROJECTS) throw refused(`the commit has more than ${MAX_PROJECTS} projects`);
@@ -170,17 +196,23 @@ export function inputsOf({ settings, keys }: Reader, revision: Revision, files: 
     list: (path) => noted(path, files.list(path)),
   };
   noted(project.directory, plain(project.model));
-  const services = [...entriesOf(child(project.model, 'services'), 'services')];
+  const services = [...entriesOf(child(project.model, 'services'), 'services').keys()];
   // A build gets the files as they are in Git, so that no secret ends up in an image by accident.
   const encrypted = new TreeFiles(revision.root, files.top);
-  const builds = services.flatMap(([name, service]) => {
-    const build = child(service, 'build');
+  const builds = buildOrder(project, services).flatMap((name) => {
+    const build = child(serviceIn(project, name), 'build');
     if (!build?.value) return [];
     if (settings.build) return planBuild(name, project, { encrypted, decrypted: files }, key);
     const advice = 'name an image that your CI builds, or have an administrator run skein git add with --build NODE';
     throw errorAt(build.at, `services.${name}.build: this source may not build; ${advice}`);
   });
   for (const { service, digest } of builds) noted(service, digest);
+  for (const section of ['secrets', 'configs']) {
+    for (const [name, definition] of entriesOf(child(project.model, section), section)) {
+      const included = child(definition, 'environment')?.variable;
+      if (included !== undefined) noted(name, included);
+    }
+  }
   try {
     const lookup = (name: string) => noted(name, project.lookup(name));
     translate({ ...project, lookup }, watched, { namespace: 'default' }, () => undefined);

@@ -7,7 +7,7 @@ import type { EventType } from '../../client/event-recorder.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { NOTE } from './container-notes.js';
 import type { EndpointDrain } from './endpoint-drain.js';
-import { runHook } from './hooks.js';
+import { hookFailureText, runHook } from './hooks.js';
 import type { Action } from './plan.js';
 import { podContainers } from './pod-model.js';
 import type { PodSleep } from './pod-sleep.js';
@@ -28,6 +28,11 @@ export interface KillerDeps {
 
 /** What a container gets at least to end, even if its hook took all the grace. */
 const MIN_GRACE_SECONDS = 2;
+/**
+ * A container that is spared gets the waiting connections, and cuts them off if it was only slow to stop. So it has
+ * this long, which leaves its successor some of the minute that a client waits.
+ */
+const MIN_SPARE_SECONDS = 45;
 
 export class ContainerKiller {
   /** The newest end of each container that is on its way. */
@@ -83,7 +88,7 @@ export class ContainerKiller {
         timeoutMs: graceSeconds * 1000,
       });
       if (failure !== undefined) {
-        const text = `PreStopHook failed`;
+        const text = hookFailureText('PreStopHook', state.pod, failure);
         event(state.pod, 'Warning', 'FailedPreStopHook', text, container.name);
         this.deps.log.debug('preStop hook failed', { container: container.name, error: failure });
       }
@@ -92,7 +97,7 @@ export class ContainerKiller {
     const left = () => graceSeconds - Math.round((clock.monotonicMs() - began) / 1000);
     await this.turn(after, left());
     if (isSpared) {
-      const hasEnded = await runtime.askToStop(container.id, Math.max(MIN_GRACE_SECONDS, left()));
+      const hasEnded = await runtime.askToStop(container.id, Math.max(MIN_SPARE_SECONDS, left()));
       return hasEnded ? undefined : this.deps.sleep.spare(state, container.id);
     }
     // Nobody waits for what it would say of its end.

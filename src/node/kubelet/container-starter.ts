@@ -24,7 +24,7 @@ import { NOTE } from './container-notes.js';
 import { needsPodCgroup, podCgroupLimits } from './container-resources.js';
 import { ContainerConfigError } from './environment.js';
 import type { Notes } from './hidden-words.js';
-import { runHook } from './hooks.js';
+import { hookFailureText, runHook } from './hooks.js';
 import type { Action } from './plan.js';
 import { unsupportedFeature } from './node-features.js';
 import { sysctlName, type NodeSecurity } from './node-security.js';
@@ -421,7 +421,13 @@ export class ContainerStarter {
     const failure = await this.deps.slots.waitFor(unlessEnded(hook, state.ending.signal));
     this.starting.delete(id);
     if (failure === undefined) return;
-    this.deps.event(state.pod, 'Warning', 'FailedPostStartHook', 'PostStartHook failed', spec.name);
+    this.deps.event(
+      state.pod,
+      'Warning',
+      'FailedPostStartHook',
+      hookFailureText('PostStartHook', state.pod, failure),
+      spec.name,
+    );
     this.deps.log.debug('postStart hook failed', { container: spec.name, error: failure });
     state.condemned.set(id, 'FailedPostStartHook');
   }

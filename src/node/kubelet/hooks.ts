@@ -4,6 +4,7 @@ import { Pace } from '../../base/pace.js';
 import { LINE_OVERHEAD, OUTPUT_BURST, OUTPUT_RATES } from '../runtime/output-rate.js';
 import { errorText } from '../../base/log.js';
 import type { Container as ContainerSpec, LifecycleHandler, Pod } from '../../api/types/core-v1.js';
+import { PROJECT_LABEL } from '../../api/skein/compose-labels.js';
 import type { ProbeAnswer } from '../probes/checks.js';
 import { getHttp, httpTarget } from '../probes/http-check.js';
 import type { Runtime } from '../runtime/runtime.js';
@@ -126,6 +127,19 @@ export interface HookContext {
   readonly source?: string | undefined;
   /** Milliseconds; absent for as long as it takes. */
   readonly timeoutMs: number | undefined;
+}
+
+const MAX_EVENT_OUTPUT = 512;
+
+/**
+ * Kubernetes keeps a hook's output out of its event. Docker Compose prints it, so a project's event has its end, as
+ * that of a health check has. The words of its command are hidden anyway, and are left out.
+ */
+export function hookFailureText(hook: string, { metadata }: Pod, failure: string): string {
+  if (metadata.labels?.[PROJECT_LABEL] === undefined) return `${hook} failed`;
+  const at = failure.indexOf("' exited with ");
+  const [head = '', ...output] = (at < 0 ? failure : `it ${failure.slice(at + 2)}`).split(': ');
+  return [`${hook} failed`, head, output.join(': ').trim().slice(-MAX_EVENT_OUTPUT)].filter(Boolean).join(': ');
 }
 
 /** HTTP hooks without a limit of their own. */

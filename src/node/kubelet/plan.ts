@@ -11,6 +11,7 @@
  * | asleep                       | renew        | stop; start nothing until all have stopped and the pod is woken   |
  * | wished, sandbox ready        | keep         | init in order, then sidecars gate by started, then app containers |
  */
+import { STOP_SECONDS } from '../../api/skein/docker-annotations.js';
 import type { Stored } from '../../api/object.js';
 import type { Container as ContainerSpec, Pod } from '../../api/types/core-v1.js';
 import { SLEEPING } from '../../api/skein/sleep.js';
@@ -187,7 +188,10 @@ function planSleep({ pod, observed, sleep, killing }: PlanInput, sandbox: Sandbo
 
 /** Seconds a pod may take to end. */
 export function graceOf(pod: Pod): number {
-  return pod.metadata.deletionGracePeriodSeconds ?? Number(pod.spec?.terminationGracePeriodSeconds ?? 30);
+  const { deletionGracePeriodSeconds: given, annotations } = pod.metadata;
+  const own = Number(pod.spec?.terminationGracePeriodSeconds ?? 30);
+  const asked = annotations?.[STOP_SECONDS] ?? '';
+  return given === own && /^\d{1,5}$/.test(asked) ? Number(asked) : (given ?? own);
 }
 
 function planEnd(input: PlanInput, leaving: boolean): Plan {

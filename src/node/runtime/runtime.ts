@@ -367,6 +367,8 @@ export interface Runtime {
   stopContainer(id: string, graceSeconds: number): Promise<void>;
   /** Sends its stop signal and never kills it. Resolves with whether it has ended within that time. */
   askToStop(id: string, seconds: number): Promise<boolean>;
+  /** Sends a signal to its process, unless that has ended. */
+  signalContainer?(id: string, signal: number): Promise<void>;
   removeContainer(id: string): Promise<void>;
   /** The directories that the runtime has made for the image's `VOLUME`s, and removes with the container. */
   ownVolumes?(id: string): Promise<OwnVolume[]>;

@@ -40,6 +40,11 @@ Deploy applications:
   run             Run a one-off command for a Compose service
   pull            Pull the images of Compose services
   build           Build the images of Compose services
+  push            Push built images to their own registries
+  config          Check and print a Compose project
+  cp              Copy files to or from a Compose service
+  kill            Kill Compose services, or signal them
+  rm              Remove stopped Compose services
   stop            Stop Compose services
   start           Start stopped Compose services
   restart         Restart Compose services

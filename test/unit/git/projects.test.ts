@@ -5,7 +5,10 @@ import { previewLimits } from '../../../src/cli/git/objects.js';
 import { slugOf } from '../../../src/git/runner/preview-project.js';
 import { plain } from '../../../src/compose/read/tree.js';
 import type { Json } from '../compose/project.js';
-import { fixture, read, type Contents } from './commit.js';
+import { settingsOf } from '../../../src/cli/git/settings.js';
+import { withBases } from '../../../src/git/runner/build-plan.js';
+import { directoriesIn } from '../../../src/git/runner/projects.js';
+import { ADDRESS, fixture, read, treeOf, type Contents } from './commit.js';
 
 const web = (keys = '') => ({ 'compose.yaml': `services: {web: {image: web, ${keys}}}` });
 const mounting = (path: string) => web(`volumes: ["${path}:/x:ro"]`);
@@ -271,5 +274,52 @@ describe('a preview', () => {
     assert.equal(slugOf('Preview/a_b'), 'preview-a-b');
     assert.notEqual(slugOf('preview-a-b', ['preview-a-b']), 'preview-a-b');
     assert.equal(slugOf('a'.repeat(200)).length, 31);
+  });
+});
+
+describe('the directories of a Git source', () => {
+  const file = 'services: {web: {image: web}}';
+  const found = (paths: string[], contents: Contents) =>
+    directoriesIn(treeOf(contents), { ...settingsOf(ADDRESS, {}, undefined), paths });
+
+  it('include links, but no directory twice', async () => {
+    const contents = {
+      'apps/again': link('blog'),
+      'apps/blog/compose.yaml': file,
+      'apps/loop': link('loop'),
+      'apps/shop': link('../teams/shop'),
+      'teams/shop/compose.yaml': file,
+    };
+    assert.deepEqual(found(['apps/*'], contents), ['apps/blog', 'apps/shop']);
+    const { project } = await read(contents, { path: ['apps/shop'] }, { directory: 'apps/shop' });
+    assert.equal(project.name, 'shop');
+  });
+
+  it('are refused if one that is named leads out of the repository', () => {
+    assert.throws(
+      () => found(['a', 'b'], { 'a/compose.yaml': file, b: link('/srv') }),
+      /"b" leads out of the repository/,
+    );
+  });
+});
+
+describe('a build from Git that uses the image of another service', () => {
+  it('comes after that one, and is repeated when that image is new', async () => {
+    const { builds } = await read(
+      {
+        'compose.yaml': `services:
+  shop: {build: {dockerfile_inline: FROM parent, additional_contexts: {parent: "service:common"}}}
+  common: {build: {dockerfile_inline: FROM scratch}, profiles: [bases]}`,
+      },
+      { build: 'h1' },
+    );
+    assert.deepEqual(
+      builds.map(({ service }) => service),
+      ['common', 'shop'],
+    );
+    const [first, second] = ['one', 'two'].map((image) => withBases(builds[1]!, new Map([['common', image]])));
+    assert.deepEqual(first!.options.contexts, [{ name: 'parent', value: 'docker-image://one' }]);
+    assert.notEqual(first!.digest, second!.digest);
+    assert.equal(withBases(builds[0]!, new Map()), builds[0]);
   });
 });

@@ -139,6 +139,11 @@ describe('the Git runner', () => {
     assert.deepEqual([hashes(1, 'a').length, hashes(1, 'a', 'b').length], [1, 2]);
   });
 
+  it("shows a preview's address although its domain is a variable too", () => {
+    const mask = maskOf({ variables: '{"DOMAIN":"example.com","KEY":"long secret"}' }, [], '.pr.example.com');
+    assert.equal(mask('https://web-fix.pr.example.com long secret'), 'https://web-fix.pr.example.com ***');
+  });
+
   it('keeps secrets and control characters out of a log of bounded size', () => {
     const log = new DeploymentLog(
       0,

@@ -48,15 +48,23 @@ export class DeployedProject {
 
   /** The replica with this number, counted from 1 in the order of `skein ps`; else the first that is ready. */
   async replica(service: string, index: string | undefined): Promise<{ pod: Pod; container: string }> {
+    const { pods, container } = await this.replicas(service, index);
+    return { pod: pods.find(isReady) ?? pods[0], container };
+  }
+
+  /** The replicas that run. As in Docker, a one-off container stands in for a service that has none. */
+  async replicas(service: string, index: string | undefined): Promise<{ pods: [Pod, ...Pod[]]; container: string }> {
     if (index !== undefined && !/^[1-9]\d{0,8}$/.test(index)) throw new UsageError('--index must be a number from 1');
-    const [, pods] = await Promise.all([this.workloads([service]), this.client.pods()]);
     const container = objectName(service);
     const statusIn = (pod: Pod) => statusesOf(pod).find(({ name }) => name === container);
-    const replicas = inOrder(pods).filter((pod) => !isOneOff(pod) && !pod.metadata.deletionTimestamp && statusIn(pod));
+    const isRunning = (pod: Pod) => isUp(statusIn(pod));
+    const all = inOrder(await this.client.pods()).filter((pod) => !pod.metadata.deletionTimestamp && statusIn(pod));
+    const replicas = all.filter((pod) => !isOneOff(pod));
     const chosen = index === undefined ? replicas : replicas.slice(Number(index) - 1, Number(index));
-    const running = chosen.filter((one) => isUp(statusIn(one)));
-    const pod = running.find(isReady) ?? running[0];
-    if (pod) return { pod, container };
+    const standIns = index === undefined && !chosen.some(isRunning) ? all.filter(isRunning).slice(0, 1) : [];
+    const [first, ...others] = [...chosen.filter(isRunning), ...standIns];
+    if (first) return { pods: [first, ...others], container };
+    if (all.length === 0) await this.workloads([service]);
     const what = `${index === undefined ? '' : `replica ${index} of `}the service ${printable(service)}`;
     throw new CliError(`${what} is not running; see skein ps --all`);
   }

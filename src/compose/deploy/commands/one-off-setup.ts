@@ -33,6 +33,8 @@ export interface SetupRequest {
   /** Whether to start the dependencies. */
   readonly deps: boolean;
   readonly build?: boolean;
+  /** `always` asks the registry for the service's tag again. */
+  readonly pull?: string | undefined;
 }
 
 export interface Setup {
@@ -98,7 +100,9 @@ export async function setUp(session: Session, source: Source, request: SetupRequ
   if (!(await session.client.hasNamespace())) await session.client.createNamespace();
   const build = request.build ? 'always' : 'missing';
   // A migration that is run between `pull` and `up` is meant for the new image.
-  const pulls = ({ images }: ServicePlan) => images.some(({ reference }) => awaitsUp(reference, first.existing));
+  const pulls = ({ name, images }: ServicePlan) =>
+    (request.pull === 'always' && name === request.key) ||
+    images.some(({ reference }) => awaitsUp(reference, first.existing));
   const images = await resolveImages(session, source, first, { choose, build, pulls });
   const lack = lackOf(session, source, request, first, images);
   if (lack.isComplete) {

@@ -5,9 +5,11 @@
  * NetworkPolicies of its own. It also has its own variables and files, which an `up` cannot delete meanwhile.
  */
 import {
+  ALL_PORTS,
   AWAIT_ATTACH,
   AWAITED_PORTS,
   DNS_ALIASES,
+  dnsAliasesOf,
   FILLED_VOLUMES,
   MAX_RESTARTS,
   PUBLISHED_PORTS,
@@ -19,6 +21,7 @@ import type { KubeObject, Stored } from '../../../api/object.js';
 import type { Container, Pod, PodSpec, Volume, VolumeMount } from '../../../api/types/core-v1.js';
 import type { NetworkPolicy, NetworkPolicyPeer } from '../../../api/types/networking-v1.js';
 import { SLEEP_AFTER } from '../../../api/skein/sleep.js';
+import { merge, settle } from '../../read/merge.js';
 import type { Project } from '../../read/project.js';
 import { commandWords, shortPorts } from '../../read/short-forms.js';
 import { child, withEntries, withFields, without, type Tree } from '../../read/tree.js';
@@ -40,6 +43,8 @@ export interface Overrides {
   /** In place of the service's ports. */
   readonly publish?: readonly string[] | undefined;
   readonly variables: readonly (readonly [string, string])[];
+  /** Further keys of the service in their long forms. They are merged as those of an override file are. */
+  readonly more?: Tree | undefined;
 }
 
 export function withOverrides(project: Project, key: string, overrides: Overrides): Project {
@@ -50,7 +55,10 @@ export function withOverrides(project: Project, key: string, overrides: Override
   const at = { file: 'the command line', line: 0 };
   const list = (words: readonly string[]): Tree => ({ at, value: words.map((value) => ({ at, value })) });
   const set = variables.map(([name, value]) => [name, { at, value }] as const);
-  let service = withFields(written, { user, working_dir: workdir });
+  let service = withFields(overrides.more ? settle(merge(written, overrides.more)) : written, {
+    user,
+    working_dir: workdir,
+  });
   service = withEntries(service, [['environment', withEntries(child(service, 'environment') ?? list([]), set)]]);
   // As in Docker, the service's command is meant for its own entrypoint.
   if (entrypoint !== undefined)
@@ -133,7 +141,7 @@ function affinityOf({ affinity }: PodSpec, volumes: readonly Volume[], pods: rea
   return { nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms } } };
 }
 
-function containerOf(service: ServicePlan, { stdin, tty, isPublished }: OneOffWish): Container {
+function containerOf(service: ServicePlan, { stdin, tty, isAttached, isPublished }: OneOffWish): Container {
   const [{ workload }, name, inner] = [service, objectName(service.name), innerMounts(service)];
   const own: Container = { ...containersOf(workload).find((one) => one.name === name), name };
   if (!isPublished) delete own.ports;
@@ -142,7 +150,7 @@ function containerOf(service: ServicePlan, { stdin, tty, isPublished }: OneOffWi
   const volumeMounts = own.volumeMounts?.map(
     (one) => inner.find(({ mountPath }) => mountPath === one.mountPath) ?? one,
   );
-  return { ...own, ...present({ env, volumeMounts }), stdin, stdinOnce: stdin, tty };
+  return { ...own, ...present({ env, volumeMounts }), stdin, stdinOnce: stdin && isAttached, tty };
 }
 
 /** Its scheduling gate holds it until the objects exist that it owns. `pods` are those of the namespace. */
@@ -248,4 +256,22 @@ export function oneOffObjects(
     metadata: { name: one.metadata.name ?? '', labels, ownerReferences },
   }));
   return [...others, ...published];
+}
+
+/** `--use-aliases`: the Service with the names of a service that is not deployed, for its one-off container. */
+export function oneOffNames(pod: Stored<Pod>, { objects }: ServicePlan): KubeObject[] {
+  const { name, uid } = pod.metadata;
+  const labels = { [ONE_OFF_LABEL]: name };
+  const ownerReferences = [{ apiVersion: 'v1', kind: 'Pod', name, uid }];
+  return objects
+    .filter(({ metadata }) => metadata.annotations?.[ALL_PORTS])
+    .map(({ metadata, spec, ...one }) => {
+      const aliases = [metadata.name ?? '', ...dnsAliasesOf(metadata)].join();
+      const annotations = { [ALL_PORTS]: 'true', [DNS_ALIASES]: aliases };
+      return {
+        ...one,
+        metadata: { name: `run-${shortHash(name)}`, labels, annotations, ownerReferences },
+        spec: { ...(spec as object), selector: labels },
+      };
+    });
 }

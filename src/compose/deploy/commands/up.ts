@@ -27,8 +27,8 @@ import { isHeld, isSuspended, planStart } from '../plans/lifecycle-plan.js';
 import { missingClaims, observe, observeSettled, type Observed } from '../observation/observe.js';
 import { dependenciesOf } from './one-off.js';
 import { withOrigins, servicesIn, type Origin } from '../plans/origins.js';
-import { foreignWorkloads, orphanWarning, volumesIn } from '../plans/orphans.js';
-import { annotation, EMPTY_PLAN, type Plan } from '../plans/plan.js';
+import { finishedOneOffs, foreignWorkloads, orphanWarning, volumesIn } from '../plans/orphans.js';
+import { annotation, EMPTY_PLAN, removal, type Plan } from '../plans/plan.js';
 import { isClaim, isWorkload } from '../project-client.js';
 import {
   deployedImages,
@@ -70,6 +70,8 @@ export interface UpRequest {
   /** The NetworkPolicies of the other services are not taken from the files either. */
   readonly keepsOthers?: boolean;
   readonly isDryRun?: boolean;
+  /** The caller waits for containers to exit. Those that have finished run again, and an exit is no failure. */
+  readonly isAttached?: boolean;
   /** When a runner that was interrupted began with this commit. If its deployment has failed, it is not tried again. */
   readonly resumesMs?: number | undefined;
   readonly importer?: ((session: Session) => Importer) | undefined;
@@ -102,7 +104,7 @@ const chosenIn = (whole: Translation, request: UpRequest, { existing }: Observed
 function scopeOf({ project }: Source, whole: Translation, request: UpRequest, observed: Observed) {
   const { existing } = observed;
   const isRerun = (one: ServicePlan) =>
-    request.services.length > 0 &&
+    (request.services.length > 0 || request.isAttached === true) &&
     deployedAs(one, existing).some((live) => hasCompleted(live) || (one.shared !== undefined && isHeld(live)));
   const recreated = servicesNamed(whole, request.services)
     .filter((one) => request.recreate === 'always' || isRerun(one))
@@ -190,8 +192,14 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
   const plan: Plan = {
     ...planned,
     before: [...external.flatMap((one) => annotation(one, ORIGIN_ANNOTATION, mark)), ...planned.before],
-    steps: [...planStart({ workloads: stopped, named: [] }, []).steps, ...planned.steps],
-    after: [...staying.flatMap((one) => annotation(one, PULLED, null)), ...planned.after],
+    steps: [...planStart({ workloads: stopped, named: [] }, []).steps, ...planned.steps].map((step) =>
+      request.isAttached ? { ...step, isAttached: true } : step,
+    ),
+    after: [
+      ...staying.flatMap((one) => annotation(one, PULLED, null)),
+      ...planned.after,
+      ...removal(request.removeOrphans ? finishedOneOffs(observed.machines.pods) : []),
+    ],
     warnings: [
       ...warnings.all(),
       ...foreign.map(orphanWarning),

@@ -81,9 +81,20 @@ function compactOperation(one: Operation): Operation {
 }
 
 function compactStep(step: Step): Step {
-  const { name, workload, dependencies, mayFinish, mustFinish, unhealthySeconds, start, isTrusted } = step;
+  const { name, workload, dependencies, mayFinish, mustFinish, unhealthySeconds, start, isTrusted, isAttached } = step;
   const operations = step.operations.map(compactOperation);
-  return { name, workload, dependencies, mayFinish, mustFinish, unhealthySeconds, start, isTrusted, operations };
+  return {
+    name,
+    workload,
+    dependencies,
+    mayFinish,
+    mustFinish,
+    unhealthySeconds,
+    start,
+    isTrusted,
+    isAttached,
+    operations,
+  };
 }
 
 const compactPlan = ({ before, steps, after, lastly, claims }: Plan): Plan => ({

@@ -23,6 +23,8 @@ export interface Progress {
   readonly pod?: Stored<Pod> | undefined;
   /** Its containers have exited with 0, so it will not be healthy any more. */
   readonly hasExited?: boolean;
+  /** Docker would call it unhealthy by now. */
+  readonly isUnhealthy?: boolean;
 }
 
 export interface Expectation extends Pick<ServicePlan, 'mayFinish' | 'mustFinish' | 'unhealthySeconds'> {
@@ -58,7 +60,7 @@ export function isStopped(pod: Pod): boolean {
   return status !== undefined && hasStopped(pod, status);
 }
 const exitOf = (pod: Pod) => lastExitOf(statusOf(pod));
-const hasStarted = (pod: Pod) => isUp(statusOf(pod)) || exitOf(pod) !== undefined;
+export const hasStarted = (pod: Pod) => isUp(statusOf(pod)) || exitOf(pod) !== undefined;
 
 /** Why a machine refused a pod, or ended it. */
 export function rejectionText({ spec, status }: Pod): string {
@@ -166,10 +168,13 @@ export class ProgressJudge {
       return { stage: isDone ? 'done' : isHealthy ? 'healthy' : 'started', text };
     }
     const pod = pods.find((one) => !isReady(one));
+    const isUnhealthy = pod !== undefined && this.isUnhealthy(pod, nowMs);
+    const late = `its health check did not pass within ${this.expected.unhealthySeconds}s`;
     return {
       stage: pods.some(hasStarted) ? 'started' : 'waiting',
-      text: `${text}, ${pod ? this.delayOf(pod, nowMs) : 'starting'}`,
+      text: `${text}, ${isUnhealthy ? late : pod ? waitingText(pod) : 'starting'}`,
       pod,
+      isUnhealthy,
     };
   }
 
@@ -187,10 +192,9 @@ export class ProgressJudge {
   }
 
   /** As in Docker, a container is not ended for being unhealthy: it may be migrating its data. */
-  private delayOf(pod: Pod, nowMs: number): string {
+  private isUnhealthy(pod: Pod, nowMs: number): boolean {
     const { unhealthySeconds = Infinity } = this.expected;
-    const isLate = statusOf(pod)?.state?.running && this.lasted(pod, 'unready', nowMs) > unhealthySeconds * 1000;
-    return isLate ? `its health check did not pass within ${unhealthySeconds}s` : waitingText(pod);
+    return statusOf(pod)?.state?.running !== undefined && this.lasted(pod, 'unready', nowMs) > unhealthySeconds * 1000;
   }
 
   /** A container without a health check is ready from its start, also if it exits a moment later. */

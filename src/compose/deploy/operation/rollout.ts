@@ -1,6 +1,9 @@
 /** Carries out a plan: each step when those that it depends on are ready, until all are healthy or one fails. */
 import { asHealthCheck } from '../../../api/problems/problem.js';
+import { isNotFound } from '../../../api/errors.js';
+import { STOP_SECONDS } from '../../../api/skein/docker-annotations.js';
 import type { KubeObject, Stored } from '../../../api/object.js';
+import { isReady } from '../../../api/readiness.js';
 import type { Pod, Service } from '../../../api/types/core-v1.js';
 import { EAGERLY, poll } from '../../../base/poll.js';
 import { printable } from '../../../base/printable.js';
@@ -15,8 +18,17 @@ import { recordHomes } from '../observation/machines.js';
 import type { Observed } from '../observation/observe.js';
 import { trimExtensions } from '../commands/one-off-policies.js';
 import { operationsOf, type Operation, type Plan, type Step } from '../plans/plan.js';
-import { exitText, isShaky, ProgressJudge, restartsOf, statusOf, type Progress, type Stage } from './progress.js';
-import { isClaim, isWorkload, type ProjectClient } from '../project-client.js';
+import {
+  exitText,
+  hasStarted,
+  isShaky,
+  ProgressJudge,
+  restartsOf,
+  statusOf,
+  type Progress,
+  type Stage,
+} from './progress.js';
+import { isClaim, isWorkload, unless, type ProjectClient } from '../project-client.js';
 import type { Session } from '../session.js';
 import { isChange, type UpdatePoint } from './update-point.js';
 
@@ -123,6 +135,8 @@ export class Rollout {
       }
       case 'await-stop':
         return this.untilStopped(operation.workloads.map(serviceOf));
+      case 'stop-within':
+        return this.setStopTime(operation.services, operation.seconds);
       case 'renew-claim':
         return this.claims.renew(operation.object, this.session.isResumed);
       case 'record-homes':
@@ -136,6 +150,12 @@ export class Rollout {
       case 'say':
         return report.progress(`${printable(operation.text)}\n`);
     }
+  }
+
+  private async setStopTime(services: readonly string[], seconds: number): Promise<void> {
+    const patch = { metadata: { annotations: { [STOP_SECONDS]: String(seconds) } } };
+    const pods = (await this.client.pods()).filter((one) => services.includes(serviceOf(one)));
+    await Promise.all(pods.map((pod) => this.client.patch(pod, patch).catch(unless(isNotFound))));
   }
 
   private async untilStopped(services: readonly string[]): Promise<void> {
@@ -192,7 +212,19 @@ export class Rollout {
     if (!live) throw new DeployError(`${name}: ${identityOf(workload)} was deleted by somebody else`);
     if (this.finished.has(name)) return;
     const progress = judge.judge(live, pods, this.session.clock.monotonicMs());
+    const hookFailure = await this.hookFailure(service, pods);
+    if (hookFailure) throw await this.failure(name, live, hookFailure);
+    if (service.isAttached && this.hasHandedOver(service, progress)) {
+      this.finished.add(name);
+      this.progress.set(name, { stage: 'done', text: 'started' });
+      return this.say(name, 'started');
+    }
     if (progress.stage === 'failed') throw await this.failure(name, live, progress);
+    const waiter = progress.isUnhealthy && this.plan.steps.find((one) => this.needsHealthy(one, name));
+    if (waiter) {
+      const text = `it is unhealthy, and ${waiter.name} waits for it: ${progress.text}; a slow start needs start_period`;
+      throw await this.failure(name, live, { ...progress, text });
+    }
     const dependent = progress.hasExited && this.plan.steps.find((one) => this.needsHealthy(one, name));
     if (dependent) {
       const text = `it exited with 0, but ${dependent.name} needs it to be healthy; to wait for its end, use the condition service_completed_successfully`;
@@ -209,6 +241,34 @@ export class Rollout {
     this.progress.set(name, progress.stage === 'finished' ? { ...progress, stage: 'done' } : progress);
     this.say(name, progress.text);
     if (progress.pod) await this.showCrash(name, progress.pod);
+  }
+
+  /** Whether its containers have run, and no other step waits for more than that. */
+  private hasHandedOver({ name }: Step, { stage, pod }: Progress): boolean {
+    const isAwaited = this.plan.steps.some(
+      (one) =>
+        !this.judges.has(one.name) &&
+        one.dependencies.some(({ service, condition }) => service === name && condition !== 'service_started'),
+    );
+    return !isAwaited && (stage === 'failed' ? pod !== undefined && hasStarted(pod) : stage !== 'waiting');
+  }
+
+  /** The kubelet ends a container whose `post_start` has failed, which would look like any other exit. */
+  private async hookFailure({ workload }: Step, pods: readonly Stored<Pod>[]): Promise<Progress | undefined> {
+    const suspects = pods.filter(
+      (pod) =>
+        serviceOf(pod) === serviceOf(workload) &&
+        !this.observed.machines.pods.some(({ metadata }) => metadata.uid === pod.metadata.uid) &&
+        !isReady(pod) &&
+        pod.spec?.containers.some(({ lifecycle }) => lifecycle?.postStart),
+    );
+    const events = suspects.length > 0 ? await this.client.warnings() : [];
+    const pod = suspects.find(({ metadata }) =>
+      events.some(
+        ({ reason, involvedObject }) => reason === 'FailedPostStartHook' && involvedObject.uid === metadata.uid,
+      ),
+    );
+    return pod && { stage: 'failed', text: 'its post_start hook failed', pod };
   }
 
   /** The restarts that a service is allowed take minutes, so the log of its first crash is shown at once. */

@@ -10,6 +10,7 @@ import type {
 } from '../../../api/skein/projects.js';
 import type { Warning } from '../../warnings.js';
 import { DeployError, ReportedError, type Report } from '../environment.js';
+import { withStopTime } from '../plans/stop-time.js';
 import type { Session } from '../session.js';
 import { compact, type Order, type Work } from './order.js';
 
@@ -17,6 +18,11 @@ import { compact, type Order, type Work } from './order.js';
 const MAX_PLANS = 5;
 
 const SILENT: Report = { progress: () => undefined, warning: () => undefined, failure: () => undefined };
+
+function timed(work: Work, seconds: number | undefined): Work {
+  if (work.type === 'plans') return { ...work, plans: work.plans.map((plan) => withStopTime(plan, seconds)) };
+  return work.type === 'deploy' ? { ...work, plan: withStopTime(work.plan, seconds) } : work;
+}
 
 /** Passes the operation's output on, and resolves with its end. */
 export async function follow({ client, report }: Session, id: string, output = report): Promise<Followed> {
@@ -68,7 +74,7 @@ export async function operate(
     const work = await plan(plans === 1);
     if (!work) return;
     const id = safeSuffix(random, 16);
-    const order: Order = { work: compact(work), timeoutMs, warnings };
+    const order: Order = { work: compact(timed(work, session.stopSeconds)), timeoutMs, warnings };
     const submission: Submission = { id, command, inputs, after, replacesData: work.type === 'rewind', order };
     using _ = session.whileOperating?.();
     if (!(await client.operation<{ isAccepted: boolean }>('submit', submission)).isAccepted) {

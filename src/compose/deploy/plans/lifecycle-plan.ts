@@ -11,6 +11,7 @@ import { containersOf, hasCompleted, hasFinished, serviceOf } from './changes.js
 import { restorable } from './restorable.js';
 import { keysOf, originOf } from './origins.js';
 import { EMPTY_PLAN, removal, type Operation, type Plan, type Step } from './plan.js';
+import { DeployError } from '../environment.js';
 import { isStopped } from '../operation/progress.js';
 
 /** The annotation of `kubectl rollout restart`. */
@@ -116,8 +117,12 @@ function planOf(
   const steps: Step[] = [];
   for (const workload of stopOrder(workloads, project).flat().toReversed()) {
     const name = serviceOf(workload);
-    if (replicasOf(workload) === 0 && !isSuspended(workload)) {
-      before.push({ type: 'say', text: `${name}: has no replicas; see skein up` });
+    const isOver = replicasOf(workload) === 0 && !isSuspended(workload);
+    const replicas = originOf(workload)?.replicas;
+    if (isOver && !(replicas && named.includes(workload))) {
+      const why = replicas ? `has completed; skein start ${name} runs it again` : 'has no replicas; see skein up';
+      if (named.includes(workload)) throw new DeployError(`${name} ${why}`);
+      before.push({ type: 'say', text: `${name}: ${why}` });
       continue;
     }
     if (isHeld(workload) && !named.includes(workload)) {
@@ -128,8 +133,14 @@ function planOf(
       steps.some((one) => one.name === service),
     );
     const mustFinish = hasCompleted(workload) || originOf(workload)?.mustFinish === true;
-    const expected = { mayFinish: true, mustFinish, unhealthySeconds: undefined, isTrusted: true };
-    steps.push({ name, workload, dependencies, ...expected, start, operations: of(workload) });
+    const expected = {
+      mayFinish: true,
+      mustFinish,
+      unhealthySeconds: originOf(workload)?.unhealthySeconds,
+      isTrusted: true,
+    };
+    const operations = isOver ? [resumption(workload, replicas)] : of(workload);
+    steps.push({ name, workload, dependencies, ...expected, start, operations });
   }
   return { ...EMPTY_PLAN, before, steps };
 }

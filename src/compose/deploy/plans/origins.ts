@@ -25,6 +25,10 @@ const originSchema = z.object({
   /** By the names of the services' objects. */
   dependencies: z.array(z.object({ service: z.string(), condition })).optional(),
   mustFinish: z.boolean().optional(),
+  /** After this long without a passed health check, Docker calls a container unhealthy. */
+  unhealthySeconds: z.number().optional(),
+  /** Of a service that is scaled to 0 when it has exited with 0. */
+  replicas: z.number().optional(),
   /** The project made this claim, and the files have since marked it as external. */
   isExternal: z.boolean().optional(),
 });
@@ -111,6 +115,8 @@ export function withOrigins(translation: Translation, project: Project): Transla
       networks,
       dependencies,
       mustFinish: one.mustFinish,
+      unhealthySeconds: one.unhealthySeconds,
+      replicas: one.mayFinish ? (one.workload.spec as { replicas?: number }).replicas : undefined,
     };
     return { ...one, workload: withOrigin(one.workload, origin), wholeDefinition: hashOf(written) };
   });

@@ -2,10 +2,11 @@
  * Deployed services that the files do not have. Two directories of the same name are one project, so such a service is
  * removed only if it came from these same files. Pure.
  */
-import type { KubeObject } from '../../../api/object.js';
+import type { KubeObject, Stored } from '../../../api/object.js';
+import type { Pod } from '../../../api/types/core-v1.js';
 import type { Project } from '../../read/project.js';
 import { child, textAt } from '../../read/tree.js';
-import { objectName } from '../../translate/names.js';
+import { objectName, ONE_OFF_LABEL } from '../../translate/names.js';
 import { difference, type Warning } from '../../warnings.js';
 import { serviceOf } from './changes.js';
 import { keysOf, originOf, servicesIn } from './origins.js';
@@ -30,6 +31,12 @@ export function foreignWorkloads(project: Project, existing: readonly KubeObject
     return !services.has(serviceOf(one)) && !isOwn;
   });
 }
+
+/** The containers of `run` that have exited are orphans too. */
+export const finishedOneOffs = (pods: readonly Stored<Pod>[]): Stored<Pod>[] =>
+  pods.filter(
+    ({ metadata, status }) => metadata.labels?.[ONE_OFF_LABEL] && ['Succeeded', 'Failed'].includes(status?.phase ?? ''),
+  );
 
 export const orphanWarning = (workload: KubeObject): Warning =>
   difference(

@@ -20,6 +20,8 @@ export type Operation =
   /** Creates a workload again that had to make way, if its own step has begun already. */
   | { readonly type: 'reapply'; readonly object: KubeObject }
   | { readonly type: 'await-stop'; readonly workloads: readonly KubeObject[] }
+  /** The pods of these services, which end next, get this long to stop. */
+  | { readonly type: 'stop-within'; readonly services: readonly string[]; readonly seconds: number }
   /** Replaces a claim that has no volume. */
   | { readonly type: 'renew-claim'; readonly object: PersistentVolumeClaim }
   | { readonly type: 'record-homes'; readonly homes: readonly Home[] }
@@ -41,6 +43,8 @@ export interface Step extends Watched {
   readonly start: 'new' | 'updated' | 'restarted';
   /** Its version has run before. As in Docker, nothing waits to see it stay up, unless it has been crashing. */
   readonly isTrusted?: boolean | undefined;
+  /** The client waits for its containers to exit, so the step ends when they have started and no other waits for it. */
+  readonly isAttached?: boolean | undefined;
 }
 
 export interface Plan {

@@ -15,9 +15,10 @@ import { httpListener, httpsListener, type Connection, type HttpHandler } from '
 import { followRenewals } from '../../../platform/net/tls-renewals.js';
 import { within, type Span, type Tracer } from '../../../base/tracing.js';
 import type { Stored } from '../../../api/object.js';
-import { AWAIT_ATTACH } from '../../../api/skein/docker-annotations.js';
+import { PROJECT_LABEL } from '../../../api/skein/compose-labels.js';
+import { signalNumberOf, AWAIT_ATTACH } from '../../../api/skein/docker-annotations.js';
 import { Ledger, overBudgetText, type Budget } from '../../../api/skein/namespace-budget.js';
-import { EXEC_AS, execAsRefusal } from '../../../api/skein/exec-as.js';
+import { EXEC_AS, EXEC_SIGNAL, execAsRefusal } from '../../../api/skein/exec-as.js';
 import { IMPORT_COMMAND, neverStarts } from '../../../api/storage/imports.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { instancesOf, newestSandbox, podContainers, type Observed } from '../pod-model.js';
@@ -369,6 +370,12 @@ export class KubeletServer implements Service {
       tty,
     };
     const { runtime } = this.deps;
+    if (kind === 'exec' && program === EXEC_SIGNAL && pod.metadata.labels?.[PROJECT_LABEL] !== undefined) {
+      const [signal, send] = [signalNumberOf(argument), runtime.signalContainer?.bind(runtime)];
+      if (!send) return refuse(socket, '400 Bad Request', `the runtime ${runtime.name} sends no signals`);
+      if (!signal) return refuse(socket, '400 Bad Request', 'there is no such signal');
+      return serveRemoteCommand(request, socket, head, options, () => send(id, signal).then(() => 0), clock);
+    }
     const isAsUser = kind === 'exec' && program === EXEC_AS;
     const refusal = runtime.execsAsUser
       ? execAsRefusal(pod, spec)

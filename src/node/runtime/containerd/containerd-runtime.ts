@@ -299,6 +299,10 @@ export class ContainerdRuntime implements Runtime {
     return this.stopper.end(id, seconds, false);
   }
 
+  signalContainer(id: string, signal: number): Promise<void> {
+    return this.stopper.signal(id, signal);
+  }
+
   ownVolumes(id: string): Promise<OwnVolume[]> {
     return volumesIn(this.containers.records.folderOf(id));
   }

@@ -47,7 +47,7 @@ export class Stopper {
     return true;
   }
 
-  private async signal(containerId: string, signal: number): Promise<void> {
+  async signal(containerId: string, signal: number): Promise<void> {
     const known = this.containers.get(containerId);
     if (known && signal === SIGKILL) known.killed = true;
     // The process may have exited, which some versions report as not found and others as a failure.

@@ -113,6 +113,12 @@ export class EngineContainers {
     return true;
   }
 
+  async signal(id: string, signal: number): Promise<void> {
+    await ignoreAbsent(
+      this.engine.call((docker, cancellable) => docker.getContainer(id).kill({ signal, ...cancellable })),
+    );
+  }
+
   /** Resolves when the container has ended. */
   async ended(id: string): Promise<void> {
     await ignoreAbsent(this.engine.call((docker, cancellable) => docker.getContainer(id).wait(cancellable)));

@@ -309,6 +309,10 @@ export class DockerRuntime implements Runtime {
     return this.containers.askToStop(id, seconds);
   }
 
+  signalContainer(id: string, signal: number): Promise<void> {
+    return this.containers.signal(id, signal);
+  }
+
   async ownVolumes(id: string): Promise<OwnVolume[]> {
     const { Mounts = [] } = await this.inspections.known(id);
     return Mounts.filter(({ Type }) => Type === 'volume').map(({ Source, Destination }) => ({
