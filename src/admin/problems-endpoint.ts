@@ -1,6 +1,7 @@
 /** `GET /skein/v1/problems`: the problems of those objects that the caller may list. */
 import type { Problem, ProblemList } from '../api/problems/problem.js';
 import {
+  CRONJOBS,
   DEPLOYMENTS,
   EVENTS,
   INGRESSES,
@@ -18,6 +19,7 @@ import type { RouteCall } from '../control/apiserver/http/routes.js';
 const MAX_LISTED = 500;
 
 const RESOURCES = new Map<string, ResourceRef>([
+  ['CronJob', CRONJOBS],
   ['Deployment', DEPLOYMENTS],
   ['Ingress', INGRESSES],
   ['Job', JOBS],

@@ -21,6 +21,7 @@ import { createShutdown } from '../features/shutdown/feature.js';
 import { createWorkers } from '../features/workers/feature.js';
 import { createMigrations } from '../features/levels/feature.js';
 import type { Peer } from './peer.js';
+import { createJobs } from '../features/jobs/feature.js';
 
 export type PeerFeatures = ReturnType<typeof createFeatures>;
 
@@ -72,7 +73,8 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
   const builds = createBuilds(servers.calls, replica);
   const points = { routes: projectDataRoutes({ ...base, client, calls: servers.calls }) };
   const migrations = createMigrations({ ...base, client, replica, dataDir, isNew: peer.newCluster !== undefined });
-  const upkeep = [migrations, shutdown, reboots, alerts, rebalancing, points];
+  const jobs = createJobs({ ...base, servers });
+  const upkeep = [jobs, migrations, shutdown, reboots, alerts, rebalancing, points];
   const all = combineFeatures([rotation, workers, registry, builds, backups, projects, federation, ...upkeep, noticed]);
 
   return {

@@ -92,9 +92,10 @@ export async function printMerged(
   query: Query,
   timestamps: boolean,
   context: CliContext,
+  narrowed = (lines: AsyncIterable<LogLine[]>) => lines,
 ): Promise<void> {
   let isEmpty = true;
-  for await (const lines of linesOfAnyPeer(client, query, context)) {
+  for await (const lines of narrowed(linesOfAnyPeer(client, query, context))) {
     isEmpty &&= lines.length === 0;
     for (const line of lines) if (line.missingNode !== undefined) context.stderr.write(missingText(line));
     const shown = lines

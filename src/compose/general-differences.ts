@@ -5,20 +5,18 @@
 import { memberOf } from '../api/skein/compose-networks.js';
 import { ALL_PORTS, annotatedList, COPIED_VOLUMES } from '../api/skein/docker-annotations.js';
 import type { Deployment } from '../api/types/apps-v1.js';
-import type { PodTemplateSpec } from '../api/types/core-v1.js';
 import { pathBelow } from './translate/attach.js';
 import type { ServicePlan, Translation } from './translate/translate.js';
 import type { Warning } from './warnings.js';
-
-const templateOf = ({ workload }: ServicePlan) => (workload.spec as { template: PodTemplateSpec }).template;
+import { templateOf } from '../api/pod-template.js';
 
 function containersOf(service: ServicePlan) {
-  const { initContainers = [], containers = [] } = templateOf(service).spec ?? {};
+  const { initContainers = [], containers = [] } = templateOf(service.workload)?.spec ?? {};
   return [...initContainers, ...containers];
 }
 
 function mountsOf(service: ServicePlan) {
-  const { metadata = {}, spec } = templateOf(service);
+  const { metadata = {}, spec } = templateOf(service.workload) ?? {};
   const copied = annotatedList(metadata, COPIED_VOLUMES);
   return containersOf(service).flatMap(({ volumeMounts = [] }) =>
     volumeMounts.map((mount) => ({
@@ -32,7 +30,8 @@ function mountsOf(service: ServicePlan) {
 }
 
 const losesFiles = (service: ServicePlan) =>
-  service.workload.kind !== 'Job' && containersOf(service).some((one) => !one.securityContext?.readOnlyRootFilesystem);
+  service.workload.apiVersion !== 'batch/v1' &&
+  containersOf(service).some((one) => !one.securityContext?.readOnlyRootFilesystem);
 
 const hasStableName = ({ objects }: ServicePlan) =>
   objects.some((one) => one.metadata.annotations?.[ALL_PORTS] !== undefined && !memberOf(one)?.isDirect);

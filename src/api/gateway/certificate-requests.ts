@@ -1,6 +1,9 @@
 /** Annotations with which Ingresses and Gateways request the certificates that they name. */
 import type { KubeObject } from '../object.js';
 
+/** Names the issuer on Secrets that skein has filled by ACME. Other Secrets must not be replaced. */
+export const ISSUER = 'skein.dev/acme-server';
+
 const ASKS = 'kubernetes.io/tls-acme';
 /** cert-manager's own annotations: an object with one of them is left to it. */
 const OTHERS = /^(cert-manager\.io|certmanager\.k8s\.io)\//;

@@ -1,9 +1,11 @@
-/** Certificates that expire: those that Ingresses and Gateways serve, and the cluster's CA. */
+/** Certificates that expire or are missing: those that Ingresses and Gateways serve, and the cluster's CA. */
 import { X509Certificate } from 'node:crypto';
 import { GATEWAYS } from '../gateway/resources.js';
 import { CONFIGMAPS, INGRESSES, SECRETS } from '../resource.js';
 import { rfc3339 } from '../../base/clock.js';
 import { CLUSTER, MINUTE_MS, problem, subjectOf, type Problem, type World } from './problem.js';
+import { missingCertificates } from './missing-certificates.js';
+import { ISSUER } from '../gateway/certificate-requests.js';
 
 const DAY_MS = 24 * 60 * MINUTE_MS;
 const SERVED_NOTICE_MS = 14 * DAY_MS;
@@ -16,12 +18,13 @@ const MAX_PARSED = 100;
 const MAX_PEM_LENGTH = 32_768;
 
 /** `null`: the text is no certificate. */
-type Validity = { readonly fromMs: number; readonly untilMs: number } | null;
+type Validity = { readonly fromMs: number; readonly untilMs: number; readonly names: ReadonlySet<string> } | null;
 
 function validityOf(pem: string | Buffer): Validity {
   try {
-    const { validFrom, validTo } = new X509Certificate(pem);
-    return { fromMs: Date.parse(validFrom), untilMs: Date.parse(validTo) };
+    const { validFrom, validTo, subjectAltName = '' } = new X509Certificate(pem);
+    const names = new Set(subjectAltName.split(', ').map((name) => name.replace('DNS:', '')));
+    return { fromMs: Date.parse(validFrom), untilMs: Date.parse(validTo), names };
   } catch {
     return null;
   }
@@ -55,9 +58,12 @@ export function certificateRule(): (world: World) => Problem[] {
     const served = servedSecrets(world);
     const [before, parsed] = [known, new Map<string, number>()];
     known = new Map();
+    // Only the names in a Secret that skein has written are known.
+    const names = new Map<string, ReadonlySet<string> | undefined>();
     const found = (served.size === 0 ? [] : world.list(SECRETS)).flatMap((secret) => {
       const { namespace, name, uid, resourceVersion } = secret.metadata;
       if (!served.has(`${namespace}/${name}`)) return [];
+      names.set(`${namespace}/${name}`, undefined);
       const version = `${uid}/${resourceVersion}`;
       let validity = before.get(version);
       if (validity === undefined) {
@@ -67,13 +73,18 @@ export function certificateRule(): (world: World) => Problem[] {
         validity = validityOf(Buffer.from(secret.data?.['tls.crt']?.slice(0, MAX_PEM_LENGTH) ?? '', 'base64'));
       }
       known.set(version, validity);
+      if (secret.metadata.annotations?.[ISSUER]) names.set(`${namespace}/${name}`, validity?.names ?? new Set());
       const diagnosis = expiry(validity, SERVED_NOTICE_MS, world.nowMs);
       if (!diagnosis) return [];
       const remedy = 'Replace it. If skein requests it by ACME, the Events of the Ingress or Gateway say what failed.';
       const about = subjectOf('Secret', secret);
       return problem({ ...diagnosis, rule: 'CertificateExpiring', about, remedy, group: `certificates/${namespace}` });
     });
-    return [...caProblems(world), ...found];
+    const hasHost = (secret: string, host: string) => {
+      const own = names.get(secret);
+      return own ? own.has(host) || own.has(host.replace(/^[^.]*/, '*')) : names.has(secret) ? undefined : false;
+    };
+    return [...caProblems(world), ...found, ...missingCertificates(world, hasHost)];
   };
 }
 

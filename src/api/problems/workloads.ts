@@ -4,6 +4,7 @@ import { POOLS_NAME, POOLS_NAMESPACE } from '../skein/address-holders.js';
 import { controllerOf, type KubeObject, type Stored } from '../object.js';
 import {
   CONFIGMAPS,
+  CRONJOBS,
   DAEMONSETS,
   DEPLOYMENTS,
   JOBS,
@@ -16,6 +17,9 @@ import { warningsIn } from './events.js';
 import { objectProblems, type Seen } from './objects.js';
 import { nodesOfPod, placementsOf } from './placements.js';
 import { MINUTE_MS, named, problem, timeOf, type Problem, type World } from './problem.js';
+import { scheduledJobProblems } from './scheduled-jobs.js';
+import { isScheduledJob } from '../skein/scheduled-jobs.js';
+import { templateOf } from '../pod-template.js';
 
 /** A pod may wait this long for a node, a volume or its readiness before that counts toward an alert. */
 const START_MS = 5 * MINUTE_MS;
@@ -31,14 +35,15 @@ const unchecked = (namespace: string) =>
     remedy: "This is a bug in skein: please report it with the agent's log. Until then, its problems are not shown.",
   });
 
-/** The Services of a stopped project, or of the stopped parts of a copy, lead nowhere on purpose. */
+/** The Services of a stopped project, of the stopped parts of a copy, and of scheduled jobs lead nowhere on purpose. */
 const stoppedIn = ({ list }: World): KubeObject[] =>
   [
     ...[...list(DEPLOYMENTS), ...list(STATEFULSETS)].filter(({ spec }) => spec?.replicas === 0),
     ...list(DAEMONSETS).filter(({ status }) => status?.desiredNumberScheduled === 0),
     ...list(JOBS).filter(({ spec }) => spec?.suspend),
-  ].map(({ metadata: { namespace }, spec }) => ({
-    metadata: { namespace, labels: spec?.template?.metadata?.labels ?? {} },
+    ...list(CRONJOBS).filter(isScheduledJob),
+  ].map((one) => ({
+    metadata: { namespace: one.metadata.namespace, labels: templateOf(one)?.metadata?.labels ?? {} },
   }));
 
 export function workloadProblems(world: World): Problem[] {
@@ -62,6 +67,7 @@ export function workloadProblems(world: World): Problem[] {
   const isRecorded = ({ metadata, reason }: Stored<Event>) => reason !== 'Quarantined' || records.has(metadata.name);
   const [pods, warnings] = [split(placements.pods), split(warningsIn(world).filter(isAboutOwn).filter(isRecorded))];
   const [deployments, jobs] = [split(list(DEPLOYMENTS)), split(list(JOBS))];
+  const scheduled = split(list(CRONJOBS).filter(isScheduledJob));
   const services = split(list(SERVICES));
   const stopped = split(stoppedIn(world));
   const claims = split(list(PERSISTENTVOLUMECLAIMS));
@@ -75,17 +81,18 @@ export function workloadProblems(world: World): Problem[] {
         (pod) => pod.status?.phase !== 'Failed' || !controllerOf(pod) || pod.metadata.deletionTimestamp,
       ),
       deployments: deployments(namespace),
-      jobs: jobs(namespace),
+      jobs: jobs(namespace).filter((job) => !isScheduledJob(job) || controllerOf(job)?.kind !== CRONJOBS.kind),
       services: services(namespace),
       stopped: stopped(namespace),
       claims: claims(namespace),
       warnings: warnings(namespace),
       hasAddressPools,
     };
-    return objectProblems(seen, nowMs, (affected, isWait) => ({
+    const found = objectProblems(seen, nowMs, (affected, isWait) => ({
       isEarly: isWait && affected.every(isNew),
       dependsOn: affected.map((pod) => nodesOfPod(pod, isWait, placements)),
     }));
+    return [...found, ...scheduledJobProblems(scheduled(namespace), jobs(namespace), nowMs)];
   }
   return [...namespaces]
     .flatMap((name) => (tenants ? (tenants.run(name, () => check(name)) ?? [unchecked(name)]) : check(name)))

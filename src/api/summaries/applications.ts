@@ -3,12 +3,13 @@
  */
 import { compareText } from '../../base/text-order.js';
 import { PROJECT_ANNOTATION, PROJECT_LABEL, SERVICE_LABEL } from '../skein/compose-labels.js';
-import type { Stored } from '../object.js';
+import { controllerOf, type Stored } from '../object.js';
 import type { Node, Pod, Service } from '../types/core-v1.js';
 import type { Ingress } from '../types/networking-v1.js';
 import { addressFinder, hostPortsOf, isLink } from './addresses.js';
 import type { GatewaySources } from './gateway-routes.js';
 import { imagesOf, templateOf, workloadState, type Tone, type WorkloadObject } from './workload-state.js';
+import { isInService } from '../skein/scheduled-jobs.js';
 
 export interface Runnable {
   readonly kind: WorkloadObject['kind'] | 'Compose';
@@ -105,11 +106,16 @@ function componentReader(sources: ApplicationSources): (workload: Stored<Workloa
   };
 }
 
-/** Sorted by namespace and name. A project is in the state of its worst service. A Job alone is no application. */
+/**
+ * Sorted by namespace and name. A project is in the state of its worst service. A Job alone is no application, and a
+ * run of a scheduled job is no service.
+ */
 export function applicationsOf(sources: ApplicationSources): Application[] {
   const componentOf = componentReader(sources);
   const groups = Map.groupBy(
-    sources.workloads.filter((one) => one.kind !== 'Job' || projectOf(one) !== undefined),
+    sources.workloads.filter((one) =>
+      one.kind === 'Job' ? projectOf(one) !== undefined && controllerOf(one)?.kind !== 'CronJob' : !isInService(one),
+    ),
     (one) => (projectOf(one) === undefined ? one : `${one.metadata.namespace}/${projectOf(one)}`),
   );
   return [...groups.values()]

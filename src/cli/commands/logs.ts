@@ -1,4 +1,6 @@
 /** `skein logs`: of a pod, of one pod of what owns pods, or (by labels) of all pods that match, dead ones too. */
+import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import { parseDuration } from '../../api/duration.js';
@@ -11,11 +13,13 @@ import { addProjectOptions, type ProjectFlags } from '../compose/project-flags.j
 import { addConnectionOptions, connect } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
-import { printMerged } from '../merged-logs.js';
+import { printMerged, printPaced, type LogLine } from '../merged-logs.js';
 import { followPodLog } from '../pod-log-follower.js';
 import { printable } from '../printers/printable.js';
 import { ServedResources } from '../resources.js';
 import { parseTargets, resolveTargets } from '../targets.js';
+import { momentOf } from '../moment.js';
+import { linesUntil } from '../log-window.js';
 
 interface Flags extends ProjectFlags {
   readonly logPrefix: boolean;
@@ -26,6 +30,8 @@ interface Flags extends ProjectFlags {
   readonly timestamps?: true;
   readonly tail: string;
   readonly since?: string;
+  readonly until?: string;
+  readonly index?: string;
   readonly selector?: string;
   readonly allNamespaces?: true;
 }
@@ -33,7 +39,21 @@ interface Flags extends ProjectFlags {
 const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
 
 export function configure(command: Command, context: CliContext): void {
-  addProjectOptions(addConnectionOptions(command), { forPods: true })
+  addProjectOptions(addConnectionOptions(command), { forPods: true });
+  // In Docker Compose, -n is --tail. No project's namespace is a number.
+  command.options
+    .find(({ short }) => short === '-n')
+    ?.argParser((value, earlier: string | undefined) => {
+      const isLong = command.parent?.args.some((word) => word.startsWith('--namespace'));
+      if (isLong || !/^\d+$/.test(value)) return value;
+      command.setOptionValue('tail', value);
+      return earlier;
+    });
+  command.hook(
+    'preAction',
+    () => void command.setOptionValue('namespace', command.opts<Flags>().namespace || undefined),
+  );
+  command
     .description(
       'Print the logs of a container: `skein logs web-0`, `skein logs -f deploy/web -c app`; or of all pods with these labels, by time, ' +
         'also of pods that are gone: `skein logs -l app=web --since 1h`; or of the services of a Compose project: `skein logs -f web db`.',
@@ -49,13 +69,15 @@ export function configure(command: Command, context: CliContext): void {
     .option('-f, --follow', 'Stream new log lines')
     .option('-p, --previous', 'Logs of the previous run of the container')
     .option('-t, --timestamps', 'Prefix each line with its timestamp')
-    .option('--tail <lines>', 'Only the last lines; -1 or all for every line', '-1')
-    .option('--since <duration>', 'Only lines newer than this, such as 10s or 5m')
+    .option('--tail <lines>', 'Only the last lines; -1 or all for every line. -n with a number means the same', '-1')
+    .option('--since <time>', 'Only lines from then on: 5m, 2d, 03:00, yesterday, "2027-01-31 03:00" or RFC 3339')
+    .option('--until <time>', 'Only lines until then')
+    .option('--index <number>', 'For one service: only this replica, counted from 1')
     .option('--no-log-prefix', 'For services: do not name the replica in each line')
     .option('--no-color', 'For services: do not color the names')
     .action(async (target: string | undefined, others: string[], flags: Flags) => {
       if (flags.selector !== undefined) return logsByLabels(target, flags.selector, flags, context);
-      const { tailLines, sinceSeconds } = queryOf(flags);
+      const window = windowOf(flags, context);
       const { projectMeant } = await import('../compose/operations/deployed.js');
       const project = await projectMeant(target, flags, context);
       if (project) {
@@ -63,8 +85,9 @@ export function configure(command: Command, context: CliContext): void {
           throw new UsageError('-p and -c are for pods: the logs of a service include its earlier runs');
         const { printServiceLogs } = await import('../compose/operations/service-logs.js');
         const services = target === undefined ? [] : [target, ...others];
-        return printServiceLogs(project, { ...flags, services, tailLines, sinceSeconds }, context);
+        return printServiceLogs(project, { ...flags, ...window, services }, context);
       }
+      if (flags.index !== undefined) throw new UsageError('--index is for a service');
       if (target === undefined)
         throw new UsageError('name a pod, or pods by their labels with -l; or run this in a Compose project');
       if (others.length > 1)
@@ -73,24 +96,41 @@ export function configure(command: Command, context: CliContext): void {
     });
 }
 
-function queryOf(flags: Flags) {
-  const tailLines = flags.tail === 'all' ? -1 : Number(flags.tail);
+function windowOf({ tail, since, until, follow }: Flags, { clock }: CliContext) {
+  const tailLines = tail === 'all' ? -1 : Number(tail);
   if (!Number.isInteger(tailLines) || tailLines < -1)
     throw new UsageError('--tail must be greater than or equal to -1');
-  const sinceMs = flags.since === undefined ? undefined : parseDuration(flags.since);
-  if (flags.since !== undefined && !sinceMs)
-    throw new UsageError(`--since: "${flags.since}" is not a duration such as 10s or 5m`);
-  return {
-    follow: flags.follow,
-    previous: flags.previous,
-    timestamps: flags.timestamps,
-    tailLines: tailLines < 0 ? undefined : tailLines,
-    sinceSeconds: sinceMs ? Math.ceil(sinceMs / 1000) : undefined,
-  };
+  const sinceMs = since === undefined ? undefined : momentOf('--since', since, clock.nowMs());
+  const untilMs = until === undefined ? undefined : momentOf('--until', until, clock.nowMs());
+  if (untilMs !== undefined && follow) throw new UsageError('--until cannot be used with --follow');
+  if ((sinceMs ?? 0) > (untilMs ?? Infinity)) throw new UsageError('--since is later than --until');
+  return { tailLines: tailLines < 0 ? undefined : tailLines, sinceMs, untilMs };
+}
+
+const timeText = (ms: number | undefined) => (ms === undefined ? undefined : new Date(ms).toISOString());
+
+/** A duration is measured on the node's clock. */
+function sinceOf({ since = '' }: Flags, sinceMs: number | undefined) {
+  const agoMs = parseDuration(since);
+  return agoMs ? { sinceSeconds: Math.ceil(agoMs / 1000) } : { sinceTime: timeText(sinceMs) };
+}
+
+async function* stampedLines(input: Readable): AsyncGenerator<LogLine[]> {
+  try {
+    for await (const line of createInterface({ input, crlfDelay: Infinity })) {
+      const [time = ''] = line.split(' ', 1);
+      yield [{ time, pod: '', container: '', text: line.slice(time.length + 1), missingNode: undefined }];
+    }
+  } finally {
+    input.destroy();
+  }
 }
 
 async function logs(target: string, argument: string | undefined, flags: Flags, context: CliContext): Promise<void> {
-  const query = queryOf(flags);
+  const { tailLines, sinceMs, untilMs } = windowOf(flags, context);
+  const { follow, previous, timestamps } = flags;
+  const ending = untilMs === undefined ? { timestamps, tailLines } : { timestamps: true };
+  const query = { follow, previous, ...ending, ...sinceOf(flags, sinceMs) };
   if (argument !== undefined && flags.container !== undefined) {
     throw new UsageError('only one of -c or an inline [CONTAINER] arg is allowed');
   }
@@ -106,6 +146,11 @@ async function logs(target: string, argument: string | undefined, flags: Flags, 
   };
   if (flags.follow && client.connection.canFailOver) return followPodLog(client.connection, call, context);
   const stream = await client.connection.stream(call);
+  if (untilMs !== undefined) {
+    for await (const lines of linesUntil(stampedLines(stream), untilMs, tailLines))
+      for (const { time, text } of lines) await printPaced(`${timestamps ? `${time} ` : ''}${text}\n`, context);
+    return;
+  }
   await pipeline(stream, async (source: AsyncIterable<Buffer>) => {
     // Bytes as they come: a character may be parted between two chunks.
     const decoder = new TextDecoder();
@@ -123,7 +168,7 @@ async function logsByLabels(
   flags: Flags,
   context: CliContext,
 ): Promise<void> {
-  const { tailLines, sinceSeconds } = queryOf(flags);
+  const { tailLines, sinceMs, untilMs } = windowOf(flags, context);
   if (target !== undefined) throw new UsageError('only a selector (-l) or a POD name is allowed');
   if (flags.previous) throw new UsageError('-l shows every run of a container: it cannot be used with -p');
   const { client, namespace } = await connect(flags, context);
@@ -131,11 +176,13 @@ async function logsByLabels(
     labelSelector: selector,
     namespace: flags.allNamespaces ? '' : (flags.namespace ?? namespace),
     container: flags.container,
-    tailLines,
+    tailLines: untilMs === undefined ? tailLines : undefined,
     follow: flags.follow,
-    ...(sinceSeconds ? { sinceTime: new Date(context.clock.nowMs() - sinceSeconds * 1000).toISOString() } : {}),
+    sinceTime: timeText(sinceMs),
   };
-  await printMerged(client, query, flags.timestamps === true, context);
+  await printMerged(client, query, flags.timestamps === true, context, (lines) =>
+    untilMs === undefined ? lines : linesUntil(lines, untilMs, tailLines),
+  );
 }
 
 export async function podOf(client: HttpClient, namespace: string, target: string, context: CliContext): Promise<Pod> {

@@ -12,6 +12,7 @@ import type { CliContext } from '../context.js';
 import { UsageError } from '../failure.js';
 import { columns } from '../printers/columns.js';
 import { printable } from '../printers/printable.js';
+import { scheduleTable } from '../compose/operations/scheduled-runs.js';
 
 interface Flags extends ProjectFlags {
   readonly all?: true;
@@ -67,6 +68,8 @@ async function ps(services: readonly string[], flags: Flags, context: CliContext
     .filter((row) => services.length === 0 || services.some((name) => isOf(name)(row)))
     .filter(({ State }) => (states.length > 0 ? states.includes(State) : flags.all || State !== 'exited'));
   context.stdout.write(textOf(rows, flags));
+  if (flags.format === 'table' && !flags.quiet && !flags.services && !flags.status)
+    context.stdout.write(await scheduleTable(project, objects, services, context.clock.nowMs()));
   const claims = objects.filter(({ kind }) => kind === 'PersistentVolumeClaim') as PersistentVolumeClaim[];
   for (const text of [...lostWriters(claims), ...recentFailovers(claims, context.clock.nowMs())])
     context.stderr.write(`Warning: ${printable(text)}\n`);

@@ -32,6 +32,7 @@ import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, SilentExit, UsageError } from '../failure.js';
 import { wantsTerminal } from '../remote-command.js';
+import { runIfScheduled } from '../compose/operations/scheduled-runs.js';
 
 interface Flags extends ProjectFlags, RunExtras {
   readonly stdin?: boolean;
@@ -61,7 +62,8 @@ export function configure(command: Command, context: CliContext): void {
     .passThroughOptions()
     .description(
       'Run a command in a new container of a Compose service, and exit with its code: `skein run --rm web rake db:migrate`. ' +
-        'The container has the variables and volumes of the service, and gets none of its traffic.',
+        'The container has the variables and volumes of the service, and gets none of its traffic. ' +
+        'A scheduled job, also SERVICE/JOB, is run now as it is deployed, after any run that is under way.',
     )
     .argument('<service>', 'The service; its profiles are enabled')
     .argument('[command...]', "The command (default: the service's)")
@@ -122,6 +124,10 @@ const publishes = ({ publish, servicePorts }: Flags) => (publish ?? servicePorts
 async function run(key: string, command: readonly string[], flags: Flags, context: CliContext): Promise<void> {
   if (flags.rm && flags.detach) throw new UsageError('--rm cannot be used with --detach; skein down deletes the pod');
   if (flags.publish && flags.servicePorts) throw new UsageError('--publish cannot be used with --service-ports');
+  const isAsWritten =
+    command.length === 0 &&
+    !(flags.env ?? flags.user ?? flags.workdir ?? flags.entrypoint ?? flags.name ?? flags.build);
+  if (isAsWritten && (await runIfScheduled(key, flags, context))) return;
   const isAttached = !flags.detach;
   const tty = isAttached && wantsTerminal(flags.tty, true, context);
   const written = projectWith([key], flags, context);

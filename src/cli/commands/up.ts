@@ -180,7 +180,9 @@ async function run(services: readonly string[], flags: Flags, context: CliContex
       const { upUntilExit } = await import('../compose/operations/attached.js');
       return await upUntilExit({ session, source, request, deployed }, flags, context);
     }
-    await up(session, source, request);
+    const urls = await up(session, source, request);
+    if (urls.some((url) => url.startsWith('https:')))
+      await (await import('../compose/certificates.js')).awaitCertificates(deployed, context);
   } catch (error) {
     if (error instanceof ReportedError) await printProblems(deployed.http, namespace, context);
     throw error;

@@ -19,6 +19,7 @@ import { printable } from '../../base/printable.js';
 import { DeployError } from './environment.js';
 import { copyImages } from './images/image-copies.js';
 import { MAX_OPERATION_BYTES, PROJECTS_PATH, type OperationCall } from '../../api/skein/projects.js';
+import { isInService } from '../../api/skein/scheduled-jobs.js';
 
 /** Requests that do not depend on each other. */
 export const AT_ONCE = 16;
@@ -26,7 +27,8 @@ const FIELD_MANAGER = 'skein-up';
 /** Long enough for the cluster to elect a new sequencer. */
 const RETRY = { attempts: 30, pauseMs: 1_000 };
 
-export const isWorkload = ({ kind }: KubeObject): boolean => WORKLOADS.some((one) => one.kind === kind);
+export const isWorkload = (object: KubeObject): boolean =>
+  WORKLOADS.some((one) => one.kind === object.kind) && !isInService(object);
 type ClaimOf<T> = T extends Stored ? Stored<PersistentVolumeClaim> : PersistentVolumeClaim;
 export const isClaim = <T extends KubeObject>(object: T): object is T & ClaimOf<T> =>
   object.kind === 'PersistentVolumeClaim';

@@ -93,7 +93,7 @@ export function addProbes(draft: Draft, listening: Listening, isAwaitedHealthy: 
   const image = matters ? draft.image?.settings?.Healthcheck : undefined;
   const written = check.get('test').texts();
   const [form, ...words] = written.length > 0 ? written : (image?.Test ?? []);
-  const isOff = check.get('disable').flag() === true || written[0] === 'NONE';
+  const isOff = check.get('disable').flag() === true || run.schedule !== undefined || written[0] === 'NONE';
   const isValid = words.length > 0 && (form === 'CMD' || form === 'CMD-SHELL');
   if (!isOff && !isValid && written.length > 0)
     throw check.get('test').error('expected NONE, or CMD or CMD-SHELL and a command');

@@ -27,11 +27,11 @@ function portsOf({ draft, declared }: Described): string[] {
 
 function descriptionOf(one: Described, observers: readonly string[]): Description {
   const { service, key, context } = one.draft;
+  // A proxy must not send a scheduled job the requests of the service that it extends.
   const textsOf = (section: string) =>
-    service
-      .get(section)
-      .entries()
-      .map(([name, field]) => [name, field.text()] as const);
+    (one.draft.run.schedule ? [] : service.get(section).entries()).map(
+      ([name, field]) => [name, field.text()] as const,
+    );
   return {
     name: service.get('container_name').text(),
     image: service.get('image').text() ?? `${context.project.name}-${key}`,

@@ -14,7 +14,7 @@ const READER = /(^|\/)(docker-gen|(docker-)?socket-proxy)([:@]|$)/;
 const MONITOR = /(^|\/)(dozzle|homepage|beszel-agent|glances)([:@]|$)/;
 /** These start, stop, replace or enter the other containers. */
 const MANAGER =
-  /(^|\/)(watchtower|portainer(-[ce]e|\/agent)?|dockge|autoheal|deunhealth|ofelia|sablier|docker-volume-backup|acme-companion)([:@]|$)/;
+  /(^|\/)(watchtower|portainer(-[ce]e|\/agent)?|dockge|autoheal|deunhealth|sablier|docker-volume-backup|acme-companion)([:@]|$)/;
 
 const imageOf = (service: Field) => service.get('image').text() ?? String(service.path.at(-1));
 

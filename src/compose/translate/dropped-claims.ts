@@ -1,14 +1,12 @@
 /** Says when an update leaves data behind. The claim stays, but its service would start empty without a word. */
 import type { KubeObject } from '../../api/object.js';
-import type { PodSpec } from '../../api/types/core-v1.js';
 import { isRecord } from '../../base/is-record.js';
 import type { Context } from './draft.js';
 import { objectName, ORIGIN_ANNOTATION, parseNote, SERVICE_LABEL } from './names.js';
+import { templateOf } from '../../api/pod-template.js';
 
-const claimsOf = ({ spec }: KubeObject): string[] =>
-  ((spec as { template?: { spec?: PodSpec } } | undefined)?.template?.spec?.volumes ?? []).flatMap(
-    (one) => one.persistentVolumeClaim?.claimName ?? [],
-  );
+const claimsOf = (workload: KubeObject): string[] =>
+  (templateOf(workload)?.spec?.volumes ?? []).flatMap((one) => one.persistentVolumeClaim?.claimName ?? []);
 
 const serviceOf = ({ metadata }: KubeObject) => metadata.labels?.[SERVICE_LABEL] ?? '';
 

@@ -2,7 +2,13 @@
 import type { KubeObject } from '../../api/object.js';
 import * as resources from '../../api/resource.js';
 
-export const WORKLOADS = [resources.DEPLOYMENTS, resources.STATEFULSETS, resources.DAEMONSETS, resources.JOBS];
+export const WORKLOADS = [
+  resources.DEPLOYMENTS,
+  resources.STATEFULSETS,
+  resources.DAEMONSETS,
+  resources.CRONJOBS,
+  resources.JOBS,
+];
 /** They can be deleted in this order. */
 export const KINDS = [
   resources.INGRESSES,

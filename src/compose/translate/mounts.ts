@@ -91,7 +91,7 @@ function volumeMount(draft: Draft, mount: Field, placement: Placement): void {
   if (source.hostPath) noteBackup(draft, name, volume.get('x-skein'), { ...placement, ...present({ readOnly }) });
 }
 
-function grantedContent({ context }: Draft, definition: Field, value: string | undefined): Buffer {
+export function grantedContent({ context }: Draft, definition: Field, value: string | undefined): Buffer {
   if (definition.get('file').isSet)
     return readContent(context, definition.get('file').required(), definition.get('file'));
   const variable = definition.get('environment').text();

@@ -3,17 +3,16 @@ import { isIP } from 'node:net';
 import { ALL_PORTS, DNS_ALIASES, LOCALHOST_PORTS, PUBLISHED_PORTS } from '../../api/skein/docker-annotations.js';
 import { PUBLIC_PORTS, PUBLISHED_FROM } from '../../api/skein/port-scope.js';
 import type { Service, ServiceSpec } from '../../api/types/core-v1.js';
-import { SHARED_WITH } from '../../api/skein/ingress-annotations.js';
-import type { Ingress } from '../../api/types/networking-v1.js';
 import { quote } from '../problems.js';
 import { MAX_PORTS, portRange } from '../read/short-forms.js';
-import { isHostName, type Discovery, type FoundRoute, type Route } from './discovery.js';
-import { isProxy, namespacesIn, socketMountsOf } from './docker-socket.js';
+import type { Discovery, FoundRoute, Route } from './discovery.js';
+import { isProxy, socketMountsOf } from './docker-socket.js';
 import type { Draft } from './draft.js';
 import type { Field } from './field.js';
 import type { Membership } from './membership.js';
 import { objectName } from './names.js';
 import { hasRoute } from './service-options.js';
+import { addIngresses, routesOf } from './hosts.js';
 
 export interface Port {
   readonly port: number;
@@ -96,21 +95,6 @@ function exposedOf(item: Field): Port[] {
   return portRange(range, item.at).map((port) => ({ port, protocol: PROTOCOLS[protocol] }));
 }
 
-function routesOf(options: Field, declared: readonly Port[]): Route[] {
-  const hosts = options.get('host').oneOrMore();
-  if (hosts.length === 0) throw options.error('it needs a host');
-  const candidates = distinct(declared).filter(({ protocol }) => protocol === 'TCP');
-  const port = options.get('port').integer(1, 65_535) ?? (candidates.length === 1 ? candidates[0]?.port : undefined);
-  if (port === undefined)
-    throw options.error("it needs a port, unless ports or expose name exactly one of the container's");
-  const [path, isTls] = [options.get('path').text() ?? '/', options.get('tls').flag() ?? true];
-  return hosts.map((field) => {
-    const host = field.required().toLowerCase();
-    if (!isHostName(host)) throw field.error(`${quote(host)} is not a host name`);
-    return { host, path, port, isTls };
-  });
-}
-
 /** Without a port, the proxies use the only one that the container exposes; if there are several, 80 or the lowest. */
 function discoveredRoutes({ image }: Draft, found: readonly FoundRoute[], declared: readonly Port[]): Route[] {
   const exposed = (image?.settings?.ExposedPorts ?? []).filter((one) => /^\d{1,5}(\/tcp)?$/.test(one));
@@ -135,29 +119,6 @@ function addLoopback(draft: Draft, { target, port, ip, item }: Published): void 
     item.warn(`a port on ${ip} is open only on the machine that runs the pod`);
   (container.ports ??= []).push({ containerPort: target.port, protocol: target.protocol, hostIP: ip, hostPort: port });
   draft.isExclusive = true;
-}
-
-function addIngress(draft: Draft, routes: readonly Route[]): void {
-  const hosts = [...new Set(routes.filter(({ isTls }) => isTls).map(({ host }) => host))];
-  const rules = routes.map(({ host, path, port }) => ({
-    host,
-    http: {
-      paths: [
-        { path, pathType: 'Prefix' as const, backend: { service: { name: draft.name, port: { number: port } } } },
-      ],
-    },
-  }));
-  const [first] = hosts;
-  const options = draft.service.get('x-skein');
-  const sharing = options.has('shared_with') && {
-    [SHARED_WITH]: namespacesIn(options.get('shared_with'), draft.context).join(),
-  };
-  draft.add<Ingress>({
-    apiVersion: 'networking.k8s.io/v1',
-    kind: 'Ingress',
-    metadata: draft.metadata(draft.name, { ...(first && { 'kubernetes.io/tls-acme': 'true' }), ...sharing }),
-    spec: { rules, ...(first ? { tls: [{ hosts, secretName: `${draft.name}-tls` }] } : {}) },
-  });
 }
 
 function addService(draft: Draft, name: string, spec: ServiceSpec, annotations: Record<string, string> = {}): void {
@@ -215,12 +176,22 @@ function addPublished(draft: Draft, published: readonly Published[], checksClien
   }
 }
 
+/** A scheduled job serves nothing. It has these keys when it extends a service that does. */
+function withoutPorts(draft: Draft): Reach {
+  for (const key of ['ports', 'expose']) draft.service.get(key).skip();
+  for (const key of ['host', 'port', 'path', 'tls', 'public', 'shared_with'])
+    draft.service.get('x-skein').get(key).skip();
+  addService(draft, draft.name, { ports: [{ name: nameOf(PLACEHOLDER), ...PLACEHOLDER }] }, { [ALL_PORTS]: 'true' });
+  return { awaited: [], isNamed: false, declared: [], routed: [], open: [], urls: [] };
+}
+
 export function addPorts(
   draft: Draft,
   aliases: readonly string[],
   discovery: Discovery,
   membership: Membership,
 ): Reach {
+  if (draft.run.schedule) return withoutPorts(draft);
   const { service } = draft;
   const { isInternal } = membership;
   const defaultAddress = defaultAddressOf(draft, membership);
@@ -233,7 +204,7 @@ export function addPorts(
   for (const item of service.get('expose').items()) if (declared.length <= MAX_PORTS) declared.push(...exposedOf(item));
   if (declared.length > MAX_PORTS) throw service.error(`it has more than ${MAX_PORTS} ports`);
   const routes = hasRoute(service)
-    ? routesOf(service.get('x-skein'), declared)
+    ? routesOf(draft, [...new Set(declared.filter(({ protocol }) => protocol === 'TCP').map(({ port }) => port))])
     : discoveredRoutes(draft, discovery.routesOf(draft.key), declared);
   const routed = routes.map(({ port }): Port => ({ port, protocol: 'TCP' }));
   const ports = distinct([...routed, ...declared]);
@@ -268,7 +239,7 @@ export function addPorts(
       );
   addPublished(draft, published, checksClients);
   draft.isPublished = wanted.length > 0;
-  if (routes.length > 0) addIngress(draft, routes);
+  addIngresses(draft, routes);
   return {
     awaited: ports.filter(({ protocol }) => protocol === 'TCP').map(({ port }) => port),
     isNamed: hasRoute(service),

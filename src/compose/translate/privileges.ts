@@ -16,12 +16,12 @@ import {
   ULIMITS,
 } from '../../api/skein/docker-annotations.js';
 import { SAFE_SYSCTLS } from '../../api/safe-sysctls.js';
-import type { Deployment } from '../../api/types/apps-v1.js';
 import type { SecurityContext } from '../../api/types/core-v1.js';
 import { quote } from '../problems.js';
 import { present, type Draft } from './draft.js';
 import { sizeText, type Field } from './field.js';
 import { objectName } from './names.js';
+import { templateOf } from '../../api/pod-template.js';
 
 const GPU = 'nvidia.com/gpu';
 
@@ -124,7 +124,7 @@ function isOffered({ context: { options } }: Draft, resource: string): boolean {
   const nodes = options.machines?.nodes;
   if (nodes) return nodes.some(({ status }) => Number(status?.allocatable?.[resource]));
   return (options.existing ?? []).some((one) => {
-    const { initContainers = [], containers = [] } = (one as Deployment).spec?.template?.spec ?? {};
+    const { initContainers = [], containers = [] } = templateOf(one)?.spec ?? {};
     return [...initContainers, ...containers].some(({ resources }) => resources?.limits?.[resource]);
   });
 }

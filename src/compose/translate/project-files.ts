@@ -2,12 +2,12 @@
 import { posix } from 'node:path';
 import { compareText } from '../../base/text-order.js';
 import { DIRECTORY_MARK, FILE_PART } from '../../api/skein/docker-annotations.js';
-import type { Deployment } from '../../api/types/apps-v1.js';
 import type { KeyToPath, Volume, VolumeProjection } from '../../api/types/core-v1.js';
 import { MAX_DEPTH } from '../read/budget.js';
 import { ciphertextWarning, sopsFormatOf } from '../read/sops-format.js';
 import type { Context, Draft } from './draft.js';
 import type { Field } from './field.js';
+import { templateOf } from '../../api/pod-template.js';
 
 /** Just below the 1 MiB that one object may hold. */
 const MAX_OBJECT_BYTES = 1_000_000;
@@ -129,7 +129,7 @@ function deployedItems({ context }: Draft, name: string, items: KeyToPath[]): Ke
   const essence = (all: readonly KeyToPath[] = []) =>
     JSON.stringify(all.map(({ key, path, mode = 0 }) => [key, path, mode & ~WRITABLE_BY_OTHERS]));
   const deployed = (context.options.existing ?? [])
-    .flatMap((one) => (one as Deployment).spec?.template?.spec?.volumes ?? [])
+    .flatMap((one) => templateOf(one)?.spec?.volumes ?? [])
     .flatMap(({ projected }) => projected?.sources ?? [])
     .flatMap(({ secret }) => secret ?? [])
     .find((one) => one.name === name && essence(one.items) === essence(items));

@@ -2,6 +2,7 @@
 import { quote } from '../problems.js';
 import type { Field } from './field.js';
 import { hasRoute } from './service-options.js';
+import { timingOf, type Timing } from './timing.js';
 
 export interface Run {
   readonly mode: 'replicated' | 'global' | 'replicated-job';
@@ -15,6 +16,8 @@ export interface Run {
   readonly isJob: boolean;
   /** A Job that `up` waits for, however long it runs. */
   readonly mustFinish: boolean;
+  /** Present if it is a scheduled job. */
+  readonly schedule?: Timing;
 }
 
 function restartOf(service: Field): { when: string | undefined; attempts: number | undefined } {
@@ -39,6 +42,12 @@ export function runOf(service: Field, isAwaited: boolean): Run {
   const mode = deploy.get('mode').choice('replicated', 'global', 'replicated-job') ?? 'replicated';
   const counts = [deploy.get('replicas').integer(), service.get('scale').integer()];
   const { when, attempts } = restartOf(service);
+  const schedule = timingOf(service.get('x-skein'));
+  if (schedule) {
+    if (isAwaited) throw service.error('no service can wait for a scheduled job to complete');
+    const once = { mode: 'replicated', replicas: 1, order: undefined, isServer: false, isJob: true } as const;
+    return { ...once, when, attempts, mustFinish: false, schedule };
+  }
   const check = service.get('healthcheck');
   const isChecked = !check.get('disable').flag() && (check.get('test').texts()[0] ?? 'NONE') !== 'NONE';
   const hasPorts = ['ports', 'expose'].some((key) => service.get(key).items().length > 0);

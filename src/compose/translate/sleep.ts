@@ -7,7 +7,7 @@ export function addSleep({ service, run, pod, host, podAnnotations }: Draft): vo
   const field = service.get('x-skein').get('sleep_after');
   const text = field.text();
   // An empty value lets a variable turn sleep off.
-  if (!text) return;
+  if (!text || run.schedule) return;
   if (parseSleepAfter(text) === undefined) throw field.error(`${quote(text)} ${SLEEP_AFTER_RULE}`);
   if (host) return field.warn(`has no effect: the service runs in the pod of ${host.key}, and sleeps when that does`);
   if (run.isJob) return field.warn('has no effect on a service that runs to completion');

@@ -41,6 +41,7 @@ import { runOf } from './run.js';
 import { checkGuest, joinGuests, podDependencies } from './shared-pod.js';
 import { isRestartedAnyway, workloadOf } from './workload.js';
 import { addSleep, adviseHealthCheck } from './sleep.js';
+import { addCommandJobs } from './scheduled-jobs.js';
 
 const MAX_SERVICES = 200;
 const MAX_ERRORS = 20;
@@ -195,6 +196,7 @@ function draftAll(context: Context, dependencies: Dependencies, builds: readonly
     filled.addTo(draft);
     const unhealthySeconds = addProbes(draft, reach, isAwaited('service_healthy'));
     adviseHealthCheck(draft);
+    addCommandJobs(draft);
     addHiddenWords(draft);
     if (host) checkGuest(draft, host);
     host?.guests.push(draft);

@@ -4,13 +4,14 @@ import { MAX_RESTARTS, RESTART } from '../../api/skein/docker-annotations.js';
 import { qualifiedName } from '../../api/names.js';
 import type { KubeObject } from '../../api/object.js';
 import { patientTolerations } from '../../api/placement/lost-nodes.js';
-import type { Deployment } from '../../api/types/apps-v1.js';
 import type { PodSpec } from '../../api/types/core-v1.js';
 import type { Draft } from './draft.js';
 import type { Field } from './field.js';
 import { isShownLabel } from './hidden-values.js';
 import { imageRecord } from './images.js';
 import { IMAGES_ANNOTATION, shortHash, VERSION_ANNOTATION } from './names.js';
+import { templateOf } from '../../api/pod-template.js';
+import { cronJobOf } from './scheduled-jobs.js';
 
 export interface Workload {
   readonly object: KubeObject;
@@ -76,12 +77,12 @@ function withoutPreference({ affinity, ...pod }: PodSpec): PodSpec {
  * A preference for a machine is never the only reason to replace a pod. A user who may not list the nodes has none to
  * give until the first pod runs.
  */
-function templateOf({ pod, labels, podLabels, context }: Draft, annotations: Record<string, string>) {
+function podTemplate({ pod, labels, podLabels, context }: Draft, annotations: Record<string, string>) {
   const versionOf = (spec: PodSpec) => shortHash([annotations, spec, ...Object.keys(podLabels).sort()]);
   const plain = withoutPreference(pod);
   const plainVersion = versionOf(plain);
   const isDeployed = context.options.existing?.some(
-    (one) => (one as Deployment).spec?.template?.metadata?.annotations?.[VERSION_ANNOTATION] === plainVersion,
+    (one) => templateOf(one)?.metadata?.annotations?.[VERSION_ANNOTATION] === plainVersion,
   );
   const spec = isDeployed ? plain : pod;
   const version = { [VERSION_ANNOTATION]: versionOf(spec) };
@@ -103,7 +104,7 @@ export function workloadOf(draft: Draft): Workload {
   const stopsFirst = !isJob && mustStopFirst(draft);
   // Nothing fences such a pod, so it goes on working on a machine that is only cut off.
   if (!isJob && mode !== 'global' && !stopsFirst && isSingleton(draft)) draft.pod.tolerations = patientTolerations();
-  const template = templateOf(draft, { ...annotationsOf(draft, ...written), ...draft.podAnnotations });
+  const template = podTemplate(draft, { ...annotationsOf(draft, ...written), ...draft.podAnnotations });
   const records = members.flatMap(({ key, image }) => (image ? [[key, imageRecord(image)] as const] : []));
   const images = { [IMAGES_ANNOTATION]: JSON.stringify(Object.fromEntries(records)) };
   const notes = {
@@ -113,12 +114,17 @@ export function workloadOf(draft: Draft): Workload {
   };
   if (isJob) {
     template.spec.restartPolicy = 'Never';
-    const backoffLimit = when === undefined || when === 'no' ? 0 : (attempts ?? 6);
+    const isRetried = draft.run.schedule ? when === 'on-failure' : when !== undefined && when !== 'no';
+    const backoffLimit = isRetried ? (attempts ?? 6) : 0;
     // A pod that is evicted, as when its machine is lost, has not failed.
     const podFailurePolicy = {
       rules: [{ action: 'Ignore', onPodConditions: [{ type: 'DisruptionTarget', status: 'True' }] }],
     };
     const spec = { completions: replicas, parallelism: replicas, backoffLimit, podFailurePolicy, template };
+    if (draft.run.schedule) {
+      const object = cronJobOf(draft, { name, job: draft.key, schedule: draft.run.schedule, spec, notes });
+      return { object, overlaps: false, mayFinish: true, mustFinish: false };
+    }
     // A Job cannot change, so each version has its own name and runs once.
     const object = {
       apiVersion: 'batch/v1',

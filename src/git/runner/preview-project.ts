@@ -4,6 +4,7 @@ import type { Project } from '../../compose/read/project.js';
 import {
   child,
   entriesOf,
+  isEntries,
   isItems,
   itemsOf,
   mapEntries,
@@ -28,9 +29,16 @@ export function slugOf(name: string, taken: readonly (string | undefined)[] = []
   return label.length > MAX_PART || taken.includes(label) ? hashed(label, name) : label;
 }
 
+/** The first name that leads to the service. A preview keeps its options, such as a password. */
+function firstHost(service: Tree): Tree | undefined {
+  const host = child(child(service, 'x-skein'), 'host');
+  if (textAt(child(service, 'x-skein'), 'schedule')) return undefined;
+  return (isItems(host?.value) ? host.value : [host]).find((one) => !isEntries(one?.value) || !child(one, 'redirect'));
+}
+
 function hostOf(service: Tree): unknown {
-  const value = child(child(service, 'x-skein'), 'host')?.value;
-  return (isItems(value) ? value[0]?.value : value) ?? undefined;
+  const host = firstHost(service);
+  return (isEntries(host?.value) ? child(host, 'name') : host)?.value ?? undefined;
 }
 
 const isPublic = (port: Tree) =>
@@ -56,10 +64,11 @@ function previewServices(section: Tree, suffix: string): Tree {
     const owner = published ? name : owners.get(hostOf(service));
     if (owner === undefined && exposed.length === 0) return service;
     const own = child(service, 'x-skein') ?? mappingAt(service.at, {});
-    const options = withFields(own, {
-      host: owner === undefined ? undefined : `${slugOf(owner)}-${suffix}`,
-      port: published && !child(own, 'port') ? Number(textAt(published, 'target')) : undefined,
-    });
+    const [first, host] = [firstHost(service), `${slugOf(owner ?? '')}-${suffix}`];
+    const options = withEntries(
+      withFields(own, { port: published && !child(own, 'port') ? Number(textAt(published, 'target')) : undefined }),
+      [['host', first && isEntries(first.value) ? withFields(first, { name: host }) : { at: own.at, value: host }]],
+    );
     const annotations = child(service, 'annotations') ?? mappingAt(service.at, {});
     return withEntries(without(service, 'ports'), [
       ['annotations', child(own, 'sleep_after') ? annotations : withFields(annotations, SLEEP)],

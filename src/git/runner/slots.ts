@@ -4,6 +4,7 @@ import * as resources from '../../api/resource.js';
 import { SOURCE_LABEL, type GitDeployment } from '../../api/skein/git-sources.js';
 import { ProjectClient } from '../../compose/deploy/project-client.js';
 import type { Run } from './context.js';
+import { WORKLOADS } from '../../compose/translate/kinds.js';
 
 /** Notes which previews have lost their branch, and marks those that have lacked it for `keepMs`. Pure. */
 export const withAbsences = (
@@ -20,7 +21,7 @@ export const withAbsences = (
 
 /** No pod runs without its NetworkPolicy, and no claim is deleted while a pod has it. */
 const PHASES: readonly (readonly resources.ResourceRef[])[] = [
-  [resources.INGRESSES, resources.DEPLOYMENTS, resources.STATEFULSETS, resources.DAEMONSETS, resources.JOBS],
+  [resources.INGRESSES, ...WORKLOADS],
   [resources.PODS],
   [
     resources.SERVICES,

@@ -13,10 +13,10 @@ import type { HTTPIngressPath, Ingress, IngressBackend } from '../../api/types/n
 import type { ObjectSteps } from '../../client/shared-work.js';
 import type { Subject } from '../../client/supervisor.js';
 import { readOptions } from './annotations.js';
-import { usersOf } from './basic-auth.js';
+import { isUsableUser, usersIn, type User } from '../../api/gateway/basic-auth.js';
 import { escapeRegex, isHostname } from './emitter.js';
 import type { ForwardAuthPolicy } from './forward-auth-annotations.js';
-import { readKeyPair } from './key-pair.js';
+import { readKeyPair, secretText } from './key-pair.js';
 import { originOf } from './origin.js';
 import { decodedPath } from './request-path.js';
 import { MAX_ROUTES_PER_OBJECT, oldestFirst } from './routes.js';
@@ -319,6 +319,14 @@ class IngressReader {
   private problem(reason: string, message: string): void {
     this.problems.push({ owner: this.origin.owner, reason, message });
   }
+}
+
+/** Reads users from `name:hash` lines in the key `auth`, or with `isMap` from one key for each user. */
+function usersOf(secret: Secret, isMap: boolean): User[] {
+  const users = isMap
+    ? Object.keys(secret.data ?? {}).map((name): User => [name, secretText(secret, name).trim()])
+    : usersIn(secretText(secret, 'auth'));
+  return users.filter(isUsableUser);
 }
 
 function pathProblem(path: string, regex: boolean): string | undefined {

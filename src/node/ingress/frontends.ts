@@ -68,7 +68,7 @@ defaults http
   retry-on conn-failure empty-response
   timeout connect 2s
   timeout client 60s
-  timeout server 60s
+  timeout server 1h
   timeout http-request 10s
   timeout http-keep-alive 75s
   timeout tunnel 1h`),

@@ -1,5 +1,5 @@
 /** Bounds what one namespace can cost the HAProxy that all namespaces share. Older routes come first. Pure. */
-import { hashCostMs } from './basic-auth.js';
+import { hashCostMs } from '../../api/gateway/basic-auth.js';
 import { failClosed } from './rejections.js';
 import { oldestFirst, type Problem, type Route, type RoutingTable } from './routes.js';
 

@@ -140,7 +140,7 @@ export function containerRows(
   const absent = objects
     .filter((one) => isWorkload(one) && !pods.some((pod) => serviceOf(pod) === serviceOf(one)))
     .flatMap((workload) => {
-      const isOver = (workload.spec as { replicas?: number }).replicas === 0 || workload.kind === 'Job';
+      const isOver = (workload.spec as { replicas?: number }).replicas === 0 || workload.apiVersion === 'batch/v1';
       const condition: Condition = { State: isOver ? 'exited' : 'created', Status: 'No pod' };
       return containersOf(workload).map((container) => rowOf(container, condition));
     });

@@ -9,10 +9,12 @@ import { compareText } from '../../../base/text-order.js';
 import { AT_ONCE } from '../../../compose/deploy/project-client.js';
 import { objectName, ONE_OFF_LABEL, PROJECT_LABEL } from '../../../compose/translate/names.js';
 import type { CliContext } from '../../context.js';
-import { describeFailure } from '../../failure.js';
+import { describeFailure, UsageError } from '../../failure.js';
 import { mergedLines, missingText, printPaced, type LogLine } from '../../merged-logs.js';
 import { printable } from '../../printers/printable.js';
 import { containerNamesOf, type DeployedProject } from './deployed.js';
+import { linesUntil } from '../../log-window.js';
+import { jobsOf, outputOf } from './scheduled-runs.js';
 
 const RECONNECT_MS = 2_000;
 const CHECK_MS = 5_000;
@@ -31,7 +33,9 @@ export interface LogRequest {
   readonly color: boolean;
   /** Lines of each service. */
   readonly tailLines: number | undefined;
-  readonly sinceSeconds: number | undefined;
+  readonly sinceMs: number | undefined;
+  readonly untilMs?: number | undefined;
+  readonly index?: string | undefined;
 }
 
 const sourceOf = ({ pod, container }: LogLine) => `${pod}/${container}`;
@@ -102,29 +106,46 @@ class ServiceLogs {
     private readonly services: readonly string[],
     private readonly request: LogRequest,
     private readonly context: CliContext,
+    /** The only pod whose lines are wanted. */
+    private readonly pod?: string,
   ) {
-    const { sinceSeconds } = request;
-    this.position = new LogPosition(sinceSeconds ? context.clock.nowMs() - sinceSeconds * 1000 : 0);
+    this.position = new LogPosition(request.sinceMs ?? 0);
     this.width = Math.max(...services.map(({ length }) => length)) + SUFFIX_LENGTH;
   }
 
-  async printExisting(): Promise<void> {
-    const { tailLines } = this.request;
+  /** `stored` has the lines that no node keeps, in the order of time. */
+  async printExisting(stored: readonly LogLine[]): Promise<void> {
+    const { tailLines, sinceMs = 0, untilMs = Infinity } = this.request;
     const query = this.queryOf(this.position.connect());
+    const left = stored.filter(({ time }) => Date.parse(time) >= sinceMs && Date.parse(time) <= untilMs);
+    const inOrder = (lines: readonly LogLine[]) => lines.toSorted((a, b) => compareText(a.time, b.time));
     if (tailLines === undefined) {
-      for await (const lines of mergedLines(this.project.http, query)) await this.print(lines);
-      return;
+      for await (const lines of linesUntil(this.linesOf(query), untilMs)) {
+        const last = lines.findLast(({ missingNode }) => missingNode === undefined)?.time ?? '';
+        const earlier = left.splice(0, left.findLastIndex(({ time }) => time <= last) + 1);
+        await this.print(earlier.length > 0 ? inOrder([...earlier, ...lines]) : lines);
+      }
+      return this.print(left);
     }
+    // Even `--tail 0` needs the last line, to know where new ones begin.
+    const count = tailLines || 1;
+    const isCutHere = untilMs < Infinity || this.pod !== undefined;
     const tails: LogLine[][] = [];
     await concurrently([...this.services.entries()], AT_ONCE, async ([at, container]) => {
-      // Even `--tail 0` needs the last line, to know where new ones begin.
-      const lines = mergedLines(this.project.http, { ...query, container, tailLines: tailLines || 1 });
-      tails[at] = (await Array.fromAsync(lines)).flat();
+      const asked = this.linesOf({ ...query, container, tailLines: isCutHere ? undefined : count });
+      const lines = (await Array.fromAsync(linesUntil(asked, untilMs, count))).flat();
+      const notices = lines.filter(({ missingNode }) => missingNode !== undefined);
+      const own = [...lines, ...left].filter((one) => one.container === container);
+      tails[at] = [...notices, ...inOrder(own).slice(-count)];
     });
-    const shown = tails.flat().filter(({ missingNode }) => tailLines > 0 || missingNode !== undefined);
-    await this.print(shown.toSorted((a, b) => compareText(a.time, b.time)));
+    await this.print(inOrder(tails.flat().filter(({ missingNode }) => tailLines > 0 || missingNode !== undefined)));
     for (const last of tails.flatMap((lines) => lines.slice(-1)))
       if (last.missingNode === undefined) this.position.skipThrough(last);
+  }
+
+  private async *linesOf(query: Parameters<typeof mergedLines>[1], signal?: AbortSignal): AsyncGenerator<LogLine[]> {
+    for await (const lines of mergedLines(this.project.http, query, signal))
+      yield lines.filter(({ pod, missingNode }) => missingNode !== undefined || pod === (this.pod ?? pod));
   }
 
   /** Ends only if the server refuses the request. */
@@ -141,7 +162,7 @@ class ServiceLogs {
         void this.untilOutdated(nodes, signal)
           .catch(() => undefined)
           .then(() => outdated.abort());
-        for await (const lines of mergedLines(this.project.http, query, signal)) {
+        for await (const lines of this.linesOf(query, signal)) {
           said = '';
           await this.print(lines);
           if (lines.some(({ time, missingNode }) => missingNode === undefined && Date.parse(time) >= beganMs))
@@ -207,9 +228,12 @@ export async function printServiceLogs(
   request: LogRequest,
   context: CliContext,
 ): Promise<void> {
-  const deployed = containerNamesOf(await project.workloads(request.services));
-  const services = request.services.length > 0 ? [...new Set(request.services.map(objectName))] : deployed;
-  const logs = new ServiceLogs(project, services, request, context);
-  await logs.printExisting();
+  const { services: named, index } = request;
+  if (index !== undefined && named.length !== 1) throw new UsageError('--index needs exactly one service');
+  const [workloads, jobs] = await Promise.all([project.workloads(named), index ? [] : jobsOf(project)]);
+  const services = named.length > 0 ? [...new Set(named.map(objectName))] : containerNamesOf(workloads);
+  const replica = index === undefined ? undefined : await project.replica(named[0] ?? '', index);
+  const logs = new ServiceLogs(project, services, request, context, replica?.pod.metadata.name);
+  await logs.printExisting(jobs.flatMap(outputOf).toSorted((a, b) => compareText(a.time, b.time)));
   if (request.follow) await logs.follow();
 }

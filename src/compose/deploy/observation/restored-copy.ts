@@ -12,7 +12,7 @@ export async function readCopy(client: ProjectClient): Promise<CopyRecord | unde
 
 /** Whether a command leaves the service alone unless the user names it. */
 export const isLeftOut = ({ shared, workload }: ServicePlan): boolean =>
-  shared !== undefined && (shared.length > 0 || workload.kind === 'Job');
+  shared !== undefined && (shared.length > 0 || workload.apiVersion === 'batch/v1');
 
 export function sharingText(workload: KubeObject, shared: readonly string[]): string {
   const { namespace = '' } = workload.metadata;

@@ -38,7 +38,8 @@ export function newCodeIn(
   return fresh.flatMap(({ name, workload, mustFinish }) => {
     const live = now.find((one) => isWorkload(one) && isSameTemplate(one, workload));
     const own = podsOf(workload, pods);
-    const isUnstarted = own.length > 0 && own.flatMap(statusesOf).every(hasNeverStarted);
+    const isUnstarted =
+      (own.length > 0 || workload.kind === 'CronJob') && own.flatMap(statusesOf).every(hasNeverStarted);
     const isMigrating = mustFinish && own.flatMap(statusesOf).some(({ state }) => state?.running);
     return live && !isUnstarted ? [{ name, live, isMigrating }] : [];
   });

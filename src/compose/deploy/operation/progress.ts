@@ -106,6 +106,7 @@ export class ProgressJudge {
   constructor(private readonly expected: Expectation) {}
 
   judge(workload: KubeObject, allPods: readonly Stored<Pod>[], nowMs: number): Progress {
+    if (workload.kind === 'CronJob') return { stage: 'done', text: 'scheduled' };
     const version = templateOf(workload)?.metadata?.annotations?.[VERSION_ANNOTATION];
     const ofService = allPods.filter(
       (pod) =>

@@ -5,7 +5,7 @@ import { sameJson } from '../../../base/same-json.js';
 import { BACKUP_ANNOTATION } from '../../../api/backups/resources.js';
 import type { KubeObject, Stored } from '../../../api/object.js';
 import { variablesSecretOf, wordsSecretOf } from '../../../api/skein/hidden-words.js';
-import type { ConfigMap, Container, PersistentVolumeClaim, PodTemplateSpec } from '../../../api/types/core-v1.js';
+import type { ConfigMap, Container, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import { isBlank, requestedBytes } from '../../translate/claims.js';
 import {
   FILES_ANNOTATION,
@@ -22,6 +22,7 @@ import { refuseUnfinished } from '../observation/import-marks.js';
 import { mountedFiles } from '../observation/mounted-files.js';
 import { AT_ONCE, isClaim, isRestored, type ProjectClient } from '../project-client.js';
 import { DeployError, refuse } from '../environment.js';
+import { templateOf } from '../../../api/pod-template.js';
 
 const MAX_FIELDS = 12;
 
@@ -41,7 +42,7 @@ export interface Changes {
 
 export const isData = ({ kind }: KubeObject): boolean => kind === 'ConfigMap' || kind === 'Secret';
 export const serviceOf = ({ metadata }: KubeObject): string => metadata.labels?.[SERVICE_LABEL] ?? '';
-export const templateOf = ({ spec }: KubeObject) => (spec as { template?: PodTemplateSpec } | undefined)?.template;
+export { templateOf };
 
 export function containersOf(workload: KubeObject | undefined): Container[] {
   const { initContainers = [], containers = [] } = (workload && templateOf(workload)?.spec) ?? {};
@@ -199,7 +200,10 @@ function details({ wanted, live, fields }: Change, objects: ReadonlyMap<string, 
     /\.(envFrom|projected|command|args)\b/.test(path);
   const others = fields
     .filter((field) => !isCovered(field))
-    .map((field) => ({ ...field, path: field.path.replace('spec.template.spec.', '') }));
+    .map((field) => ({
+      ...field,
+      path: field.path.replace('spec.jobTemplate.', '').replace('spec.template.spec.', ''),
+    }));
   // Digests differ only at the end of a long name.
   const shown = (value: unknown) =>
     typeof value === 'string' ? value.replace(/(@sha256:\w{12})\w{52}$/, '$1') : value;

@@ -55,7 +55,7 @@ export function withDependencies(chosen: readonly Stored[], all: readonly Stored
 }
 
 function switchOf({ kind }: KubeObject, isOn: boolean, replicas: number | undefined): object {
-  if (kind === 'Job') return { suspend: !isOn };
+  if (kind === 'Job' || kind === 'CronJob') return { suspend: !isOn };
   if (kind === 'DaemonSet') return { template: { spec: { nodeSelector: { [STOPPED]: isOn ? null : 'true' } } } };
   return { replicas };
 }
@@ -87,7 +87,9 @@ function starting(live: Stored, pods: readonly Stored<Pod>[]): Operation[] {
 
 export function restarting(live: Stored, time: string): Operation[] {
   if (hasFinished(live) || isSuspended(live)) return starting(live, []);
-  if (live.kind === 'Job') return [...suspension(live), { type: 'await-stop', workloads: [live] }, resumption(live)];
+  if (isHeld(live) && live.kind === 'CronJob') return [resumption(live)];
+  if (live.kind === 'Job' || live.kind === 'CronJob')
+    return [...suspension(live), { type: 'await-stop', workloads: [live] }, resumption(live)];
   const patch = { spec: { template: { metadata: { annotations: { [RESTARTED_AT]: time } } } } };
   return [{ type: 'patch', object: live, patch, endsPods: true }];
 }
@@ -146,7 +148,7 @@ function planOf(
 }
 
 /** A Job that has not completed although nothing waits for its end is a server with `restart: "no"`. */
-const isServer = (one: KubeObject) => !hasCompleted(one) && !originOf(one)?.mustFinish;
+const isServer = (one: KubeObject) => one.kind !== 'CronJob' && !hasCompleted(one) && !originOf(one)?.mustFinish;
 
 /** A Job that has completed runs again only if it is named. */
 export function planStart(selection: Selection, pods: readonly Stored<Pod>[]): Plan {

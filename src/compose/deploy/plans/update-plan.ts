@@ -1,6 +1,7 @@
 /** The plan that brings services to a translation, for `up`, `run` and `rollback`. Pure. */
 import type { KubeObject, Stored } from '../../../api/object.js';
 import type { Service } from '../../../api/types/core-v1.js';
+import type { Ingress } from '../../../api/types/networking-v1.js';
 import { ORIGIN_ANNOTATION, REPLACED_JOB_ANNOTATION } from '../../translate/names.js';
 import { identityOf, objectsOf, type ServicePlan, type Translation } from '../../translate/translate.js';
 import { difference } from '../../warnings.js';
@@ -50,6 +51,12 @@ export function predecessorsOf(workload: KubeObject, { services }: Translation, 
 }
 
 const isBalancer = (one: KubeObject) => (one as Service).spec?.type === 'LoadBalancer';
+
+/** The older Ingress would keep a name that has got a password or an allow list. */
+const sharesHost = (...both: [KubeObject, KubeObject]) => {
+  const [a = [], b = []] = both.map((one) => (one as Ingress).spec?.rules?.map(({ host }) => host) ?? []);
+  return a.some((host) => b.includes(host));
+};
 
 const liveOf = (object: KubeObject, { existing }: Observed) =>
   existing.find((one) => identityOf(one) === identityOf(object));
@@ -106,7 +113,7 @@ export function planUpdate(update: Update, observed: Observed): Plan {
   const inTheWay = changes.obsolete.filter(
     (one) =>
       isBalancer(one) ||
-      (one.kind === 'Ingress' && written.some(isBalancer)) ||
+      (one.kind === 'Ingress' && written.some((other) => isBalancer(other) || sharesHost(one, other))) ||
       (one.kind === 'NetworkPolicy' && services.some(({ workload }) => serviceOf(workload) === serviceOf(one))),
   );
   // Names must resolve before anything starts.

@@ -43,8 +43,8 @@ const versionSchema = z.object({
   services: z.array(
     z.object({
       name: z.string(),
-      workload: objectSchema('Deployment', 'StatefulSet', 'DaemonSet', 'Job'),
-      objects: z.array(objectSchema('ConfigMap', 'Secret', 'Service', 'Ingress', 'NetworkPolicy')),
+      workload: objectSchema('Deployment', 'StatefulSet', 'DaemonSet', 'Job', 'CronJob'),
+      objects: z.array(objectSchema('ConfigMap', 'Secret', 'Service', 'Ingress', 'NetworkPolicy', 'CronJob')),
       dependencies: z.array(
         z.object({
           service: z.string(),

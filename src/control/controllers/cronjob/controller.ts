@@ -23,7 +23,9 @@ import { BY_CONTROLLER } from '../informer-set.js';
 import { endOf } from '../job/conditions.js';
 import { SeenWrites } from '../seen-writes.js';
 import { dueRun, isFarAhead, jobName, jobOf, surplusJobs, type Due } from './plan.js';
-import { scheduleOf, type Schedule } from './times.js';
+import { scheduleOf, type Schedule } from '../../../api/cron-times.js';
+import { isQueued, newSince, planRuns } from './project-runs.js';
+import { isScheduledJob, scheduledSinceMs } from '../../../api/skein/scheduled-jobs.js';
 
 export interface CronJobOptions {
   /** CronJobs reconciled at once; 5 by default. */
@@ -85,6 +87,11 @@ class CronJobReconciler {
     if (!cronJob) return;
     // An old status would begin a run a second time, when its Job is gone already.
     if (!this.writes.allSeen(key)) return { requeueAfterMs: UNSEEN_MS };
+    const annotations = isScheduledJob(cronJob) && newSince(cronJob, this.deps.clock.nowMs());
+    if (annotations) {
+      const metadata = { annotations, resourceVersion: cronJob.metadata.resourceVersion };
+      return this.writes.wrote(key, await this.deps.client.patch(CRONJOBS, namespace, name, 'merge', { metadata }));
+    }
     const run = new Run(
       this.deps,
       cronJob,
@@ -94,6 +101,7 @@ class CronJobReconciler {
     try {
       const isPruned = await run.removeOldJobs();
       await run.followJobs();
+      if (isScheduledJob(cronJob)) await run.orderRuns();
       const nextInMs = await run.startDue();
       if (!isPruned) return { requeueAfterMs: Math.min(nextInMs ?? Infinity, MAJORITY_RETRY_MS) };
       if (nextInMs !== undefined) return { requeueAfterMs: Math.min(nextInMs, MAX_WAIT_MS) };
@@ -156,7 +164,7 @@ class Run {
       if (this.isActive(uid) && end) {
         this.forget(uid);
         this.event('Normal', 'SawCompletedJob', `Saw completed job: ${name}, condition: ${end.type}`);
-      } else if (!this.isActive(uid) && !end) {
+      } else if (!this.isActive(uid) && !end && !isQueued(job)) {
         const message = `Saw a job that the controller did not create or forgot: ${name}`;
         this.event('Warning', 'UnexpectedJob', message);
       }
@@ -174,6 +182,17 @@ class Run {
       this.forget(uid);
       this.event('Normal', 'MissingJob', `Active job went missing: ${name}`);
     }
+  }
+
+  /** Makes the runs that users start take turns with the scheduled ones. */
+  async orderRuns(): Promise<void> {
+    const active = (this.status.active ?? []).map(({ uid }) => uid);
+    const { ended, running, resumed } = planRuns(this.cronJob, this.jobs, active);
+    for (const { metadata } of ended) await this.removeJob(metadata.name, metadata.uid);
+    for (const job of running) if (!this.isActive(job.metadata.uid)) this.noteActive(job);
+    if (!resumed) return;
+    const { namespace, name } = resumed.metadata;
+    await this.deps.client.patch(JOBS, namespace, name, 'merge', { spec: { suspend: false } });
   }
 
   /** Begins the run that is due, if one is; returns the milliseconds until the next. */
@@ -227,7 +246,8 @@ class Run {
       return undefined;
     }
     try {
-      const status = this.interim ? { lastScheduleTime: rfc3339(this.interim.sinceMs) } : this.status;
+      const sinceMs = this.interim?.sinceMs ?? scheduledSinceMs(this.cronJob);
+      const status = sinceMs === undefined ? this.status : { lastScheduleTime: rfc3339(sinceMs) };
       return dueRun({ ...this.cronJob, status }, schedule, this.nowMs);
     } catch (error) {
       this.event('Warning', 'InvalidSchedule', `invalid schedule: ${text} : ${errorText(error)}`);
@@ -252,6 +272,10 @@ class Run {
     }
     if (this.interim) this.interim.sinceMs = scheduledMs;
     else this.status.lastScheduleTime = rfc3339(scheduledMs);
+    this.noteActive(job);
+  }
+
+  private noteActive(job: Stored<Job>): void {
     const { namespace, name, uid, resourceVersion } = job.metadata;
     const reference = { apiVersion: apiVersionOf(JOBS), kind: JOBS.kind, namespace, name, uid, resourceVersion };
     if (!endOf(job)) this.status.active = [...(this.status.active ?? []), reference];

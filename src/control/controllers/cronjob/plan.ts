@@ -5,7 +5,7 @@ import { CRONJOBS, JOBS, apiVersionOf } from '../../../api/resource.js';
 import type { CronJob, Job } from '../../../api/types/batch-v1.js';
 import { controllerRef } from '../claim.js';
 import { endOf } from '../job/conditions.js';
-import type { Schedule } from './times.js';
+import type { Schedule } from '../../../api/cron-times.js';
 
 /** The annotation with a Job's scheduled time, in the CronJob's time zone. */
 export const SCHEDULED_AT = 'batch.kubernetes.io/cronjob-scheduled-timestamp';

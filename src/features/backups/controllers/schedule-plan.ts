@@ -9,7 +9,7 @@ import {
 import { locationOf } from '../../../api/backups/target.js';
 import { isTakenBack } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
-import { scheduleOf, type Schedule } from '../../../control/controllers/cronjob/times.js';
+import { scheduleOf, type Schedule } from '../../../api/cron-times.js';
 
 export type RunKind = 'backup' | 'trial';
 

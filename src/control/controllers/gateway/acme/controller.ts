@@ -14,14 +14,14 @@ import type { AnyRoute } from '../../../../api/types/gateway-v1.js';
 import { Controller, type ReconcileResult } from '../../../../client/controller.js';
 import type { Lister } from '../../../../client/informer.js';
 import type { SharedDeps } from '../../deps.js';
-import { ATTEMPTS_NAME, readAttempt } from './attempts.js';
+import { ATTEMPTS_NAME, readAttempt } from '../../../../api/gateway/acme-attempts.js';
 import { due, ISSUER, MAX_WAIT_MS } from './due.js';
 import { hostOwners } from '../../../../api/gateway/host-owners.js';
 import { HOST_RECORD, recordedOwners } from '../../../../api/gateway/host-record.js';
 import type { RenewalWindow } from './issuer.js';
 import { certificateOrders, type AcmeOptions } from './orders.js';
 import { ACME_NAME, ACME_NAMESPACE, readSettings } from './settings.js';
-import { gatewayUsers, ingressUsers } from './users.js';
+import { gatewayUsers, ingressUsers } from '../../../../api/gateway/tls-users.js';
 import { wantedCertificates, type Wanted, type WantedCertificate } from './wanted.js';
 import { isProviderSecret, readProviders } from '../../../../dns-providers/settings.js';
 

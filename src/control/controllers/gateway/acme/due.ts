@@ -6,22 +6,14 @@ import { X509Certificate } from 'node:crypto';
 import type { Secret } from '../../../../api/types/core-v1.js';
 import type { RenewalWindow } from './issuer.js';
 import type { WantedCertificate } from './wanted.js';
+import { type Attempt } from '../../../../api/gateway/acme-attempts.js';
+import { ISSUER } from '../../../../api/gateway/certificate-requests.js';
 
-/** Names the issuer on Secrets that are written here. Other Secrets must not be replaced. */
-export const ISSUER = 'skein.dev/acme-server';
-/** When, on the same Secrets. */
+export { ISSUER };
+/** On the Secrets that are written here: when. */
 export const ISSUED = 'skein.dev/acme-issued';
 
-/** What is remembered of attempts that failed. */
-export interface Attempt {
-  readonly hosts: readonly string[];
-  readonly server: string;
-  /** See {@link providerVersions}. */
-  readonly providers?: string;
-  readonly failures: number;
-  readonly next: string;
-  readonly message: string;
-}
+export type { Attempt };
 
 export type Due =
   | { readonly act: 'ask' }
@@ -102,3 +94,26 @@ function renewalOf(
     return undefined;
   }
 }
+
+/**
+ * Whether to get a certificate for the `good` hosts although the `failed` ones cannot be in it. A failure may pass, so
+ * a name that the present certificate has is given up only for a new name, or in the last sixth of its life.
+ */
+export function isWorthOrdering(
+  secret: Secret | undefined,
+  server: string,
+  hosts: { readonly good: readonly string[]; readonly failed: readonly string[] },
+  nowMs: number,
+): boolean {
+  if (hosts.good.length === 0) return false;
+  const renewMs =
+    secret?.metadata.annotations?.[ISSUER] === server ? renewalOf(secret, hosts.good, undefined) : undefined;
+  if (renewMs === undefined) return true;
+  const losesNames = hosts.failed.some((host) => renewalOf(secret, [host], undefined) !== undefined);
+  const untilMs = Date.parse(new X509Certificate(Buffer.from(secret?.data?.['tls.crt'] ?? '', 'base64')).validTo);
+  const issuedMs = Date.parse(secret?.metadata.annotations?.[ISSUED] ?? '');
+  return nowMs >= (losesNames ? (renewMs + untilMs) / 2 : renewMs) && !(Math.abs(nowMs - issuedMs) < MIN_LIFE_MS);
+}
+
+/** A name often fails only until its DNS record exists, and its user waits for that. */
+export const MAX_NAMES_DELAY_MS = 60 * MINUTE_MS;

@@ -34,7 +34,7 @@ export interface AcmeIssuer {
   newAccountKey(): Promise<string>;
   /**
    * `replaces` is the certificate that is renewed, in PEM. Throws {@link RateLimitedError} when the server asks to
-   * wait.
+   * wait, and {@link NamesError}.
    */
   issue(settings: IssuerSettings, hosts: readonly string[], publish: Publish, replaces?: string): Promise<Issued>;
   /** When the server wants a certificate renewed (RFC 9773); undefined if it does not offer that. */
@@ -59,6 +59,28 @@ export class RateLimitedError extends Error {
   ) {
     super(message);
   }
+}
+
+/** The server has refused some of an order's names, or could not validate them. It may accept the others. */
+export class NamesError extends Error {
+  readonly code = 'ERR_ACME_NAMES';
+
+  /** `reasons` has the server's words by host. */
+  constructor(readonly reasons: ReadonlyMap<string, string>) {
+    super(Array.from(reasons, ([host, why]) => `${host}: ${why}`).join('; '));
+  }
+}
+
+/** Throws a {@link NamesError} with all the hosts for which `work` has failed. */
+async function forEachName<T extends { readonly host: string }>(all: readonly T[], work: (one: T) => Promise<unknown>) {
+  const reasons = new Map<string, string>();
+  const attempt = (one: T) =>
+    work(one).catch((error: unknown) => {
+      if (error instanceof RateLimitedError) throw error;
+      reasons.set(one.host, errorText(error));
+    });
+  await Promise.all(all.map(attempt));
+  if (reasons.size > 0) throw new NamesError(reasons);
 }
 
 const TIMEOUT_MS = 30_000;
@@ -90,7 +112,13 @@ export const acmeIssuer: AcmeIssuer = {
       ...(binding ? { externalAccountBinding: binding } : {}),
     });
     await register(client, axios, email === undefined ? [] : [`mailto:${email}`]);
-    const order = await createOrder(client, hosts, replaces === undefined ? undefined : await certificateId(replaces));
+    const replaced = replaces === undefined ? undefined : await certificateId(replaces);
+    const order = await createOrder(client, hosts, replaced).catch(async (error: unknown) => {
+      // The library does not pass on which names the server has refused, so each is ordered by itself.
+      const names = error instanceof RateLimitedError || hosts.length === 1 ? [] : hosts.map((host) => ({ host }));
+      await forEachName(names, ({ host }) => createOrder(client, [host], undefined));
+      throw error;
+    });
     const open = (await client.getAuthorizations(order)).filter(({ status }) => status !== 'valid');
     const challenges = open.map(({ identifier, wildcard, challenges: offered }) => {
       const host = (wildcard === true ? '*.' : '') + identifier.value;
@@ -106,14 +134,10 @@ export const acmeIssuer: AcmeIssuer = {
       else http.set(challenge.token, answer);
     }
     await publish(http, dns);
-    await Promise.all(
-      challenges.map(async ({ host, challenge }) => {
-        await client.completeChallenge(challenge);
-        await client.waitForValidStatus(challenge).catch((error: unknown) => {
-          throw new Error(`${host}: ${errorText(error)}`, { cause: error });
-        });
-      }),
-    );
+    await forEachName(challenges, async ({ challenge }) => {
+      await client.completeChallenge(challenge);
+      await client.waitForValidStatus(challenge);
+    });
     const [key, request] = await crypto.createCsr({ altNames: [...hosts] }, await crypto.createPrivateEcdsaKey());
     const final = await client.finalizeOrder(order, request);
     return { certificate: await client.getCertificate(final), key: String(key) };

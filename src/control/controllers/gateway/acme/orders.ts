@@ -8,10 +8,19 @@ import type { ReconcileResult } from '../../../../client/controller.js';
 import type { DnsNetwork } from '../../../../dns-providers/network.js';
 import type { SharedDeps } from '../../deps.js';
 import { stateOf } from '../../loadbalancer/nodes.js';
-import { attemptKey, ATTEMPTS_NAME } from './attempts.js';
+import { attemptKey, ATTEMPTS_NAME } from '../../../../api/gateway/acme-attempts.js';
 import { dnsChallenges, chooseDnsHosts } from './dns-challenges.js';
-import { providerVersions, delayMs, retryAfterMs, ISSUER, ISSUED, type Attempt } from './due.js';
-import { RateLimitedError, type AcmeIssuer, type Issued } from './issuer.js';
+import {
+  providerVersions,
+  delayMs,
+  retryAfterMs,
+  ISSUER,
+  ISSUED,
+  type Attempt,
+  isWorthOrdering,
+  MAX_NAMES_DELAY_MS,
+} from './due.js';
+import { RateLimitedError, type AcmeIssuer, type Issued, NamesError } from './issuer.js';
 import { ACME_NAME, ACME_NAMESPACE, type readSettings } from './settings.js';
 import type { WantedCertificate } from './wanted.js';
 
@@ -30,6 +39,10 @@ const PUBLISH_MS = 10_000;
 const PUBLISH_POLL_MS = 50;
 /** After this delay the new certificate is in the cache, and determines when the next one is due. */
 const RENEWAL_CHECK_MS = 60_000;
+
+/** All failed orders share one ConfigMap. */
+const MAX_REASONS = 10;
+const MAX_REASON_LENGTH = 300;
 
 /** An order names in `replaced` the certificate that it renews, if the server has given that one a renewal window. */
 export function certificateOrders(deps: SharedDeps, options: AcmeOptions) {
@@ -50,30 +63,57 @@ export function certificateOrders(deps: SharedDeps, options: AcmeOptions) {
     const tokens: string[] = [];
     const failedBefore = before && String(before.hosts) === String(hosts) ? before.failures : 0;
     const records = dnsChallenges(deps, options.dns, byDns, signal);
-    try {
+    const reasons = new Map<string, string>();
+    async function issue(names: readonly string[]): Promise<void> {
       const accountKey = settings.accountKey ?? (await (account ??= makeAccount(deps, options)));
       const issued = await options.issuer.issue(
         { ...settings, accountKey, byDns: await chooseDnsHosts(options.dns, byDns, failedBefore) },
-        hosts,
+        names,
         async (http, dns) => {
           tokens.push(...http.keys());
           if (http.size > 0) await publish(deps, options, http);
-          await records.publish(dns);
+          await records.publish(dns).catch((error: unknown) => {
+            if (signal.aborted || dns.size === names.length) throw error;
+            throw new NamesError(new Map(dns.keys().map((host) => [host, errorText(error)])));
+          });
         },
         replaced,
       );
       await putSecret(deps, certificate, settings.server, issued);
+      tell('Normal', 'CertificateIssued', `Secret ${secretName} holds a certificate for ${names.join(', ')}`);
+    }
+    /** No name keeps the others from their certificate. */
+    async function issueWithoutFailures(names: readonly string[]): Promise<void> {
+      try {
+        await issue(names);
+      } catch (error) {
+        if (!(error instanceof NamesError)) throw error;
+        for (const [host, why] of error.reasons) reasons.set(host, why.slice(0, MAX_REASON_LENGTH));
+        const good = names.filter((host) => !reasons.has(host));
+        const secret = deps.informers.of(SECRETS).get(namespace, secretName);
+        if (
+          good.length < names.length &&
+          isWorthOrdering(secret, settings.server, { good, failed: [...reasons.keys()] }, clock.nowMs())
+        )
+          await issueWithoutFailures(good);
+        throw new NamesError(reasons);
+      }
+    }
+    try {
+      await issueWithoutFailures(hosts);
       if (before) await putData(deps, ATTEMPTS_NAME, { [key]: null });
-      tell('Normal', 'CertificateIssued', `Secret ${secretName} holds a certificate for ${hosts.join(', ')}`);
       return { requeueAfterMs: RENEWAL_CHECK_MS };
     } catch (error) {
       signal.throwIfAborted();
       account = undefined;
       const failures = failedBefore + 1;
       const requestedMs = error instanceof RateLimitedError ? retryAfterMs(error.retryAfter, clock.nowMs()) : 0;
-      const waitMs = Math.max(delayMs(failures), requestedMs);
+      const waitMs = Math.max(
+        Math.min(delayMs(failures), error instanceof NamesError ? MAX_NAMES_DELAY_MS : Infinity),
+        requestedMs,
+      );
       const next = rfc3339(clock.nowMs() + waitMs);
-      const message = errorText(error);
+      const message = errorText(error).slice(0, 4 * MAX_REASON_LENGTH);
       const failed: Attempt = {
         hosts,
         server: settings.server,
@@ -81,6 +121,7 @@ export function certificateOrders(deps: SharedDeps, options: AcmeOptions) {
         failures,
         next,
         message,
+        ...(reasons.size > 0 && { reasons: Object.fromEntries(reasons.entries().take(MAX_REASONS)) }),
       };
       await putData(deps, ATTEMPTS_NAME, { [key]: JSON.stringify(failed) });
       tell('Warning', 'CertificateNotIssued', `${message} (next attempt at ${next})`);

@@ -6,13 +6,7 @@ import { asksForCertificates } from '../../../../api/gateway/certificate-request
 import type { KubeObject } from '../../../../api/object.js';
 import type { MayUseHost } from '../../../../api/gateway/host-owners.js';
 import { providerFor, type DnsProvider } from '../../../../dns-providers/settings.js';
-
-/** An object that names a Secret for hosts that it serves. */
-export interface TlsUser {
-  readonly object: KubeObject;
-  readonly secretName: string | undefined;
-  readonly hosts: readonly string[];
-}
+import { type TlsUser } from '../../../../api/gateway/tls-users.js';
 
 export interface WantedCertificate {
   readonly namespace: string;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { newestRun } from '../../../../../src/control/controllers/cronjob/plan.js';
-import { scheduleOf } from '../../../../../src/control/controllers/cronjob/times.js';
+import { scheduleOf } from '../../../../../src/api/cron-times.js';
 
 const HOUR_MS = 3_600_000;
 const FROM_MS = Date.parse('2026-03-20T00:00:00Z');

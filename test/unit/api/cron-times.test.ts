@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { scheduleOf } from '../../../../../src/control/controllers/cronjob/times.js';
+import { scheduleOf } from '../../../src/api/cron-times.js';
 
 /** The first `count` moments after `from`, in UTC. */
 function moments(text: string, from: string, count: number, zone?: string): string[] {

@@ -1,6 +1,4 @@
 /** The users of `auth-secret`. HAProxy hashes passwords in its event loop, so the cost of a hash is limited. Pure. */
-import type { Secret } from '../../api/types/core-v1.js';
-import { secretText } from './key-pair.js';
 
 export type User = readonly [name: string, hash: string];
 
@@ -18,12 +16,11 @@ export function hashCostMs(hash: string): number {
   return /^\$y\$j(?:[78]5|[7-9]T)\$/.test(hash) ? 32 : Infinity;
 }
 
-/** Reads users from `name:hash` lines in the key `auth`, or with `isMap` from one key for each user. */
-export function usersOf(secret: Secret, isMap: boolean): User[] {
-  const users = isMap
-    ? Object.keys(secret.data ?? {}).map((name): User => [name, secretText(secret, name).trim()])
-    : secretText(secret, 'auth')
-        .split('\n')
-        .map((line): User => [line.slice(0, line.indexOf(':')), line.slice(line.indexOf(':') + 1).trim()]);
-  return users.filter(([name, hash]) => /^[^\s:]+$/.test(name) && hashCostMs(hash) <= MAX_HASH_MS);
-}
+/** Reads `name:hash` lines. */
+export const usersIn = (text: string): User[] =>
+  text
+    .split('\n')
+    .filter((line) => line.trim() !== '' && !line.startsWith('#'))
+    .map((line): User => [line.slice(0, Math.max(0, line.indexOf(':'))), line.slice(line.indexOf(':') + 1).trim()]);
+
+export const isUsableUser = ([name, hash]: User): boolean => /^[^\s:]+$/.test(name) && hashCostMs(hash) <= MAX_HASH_MS;

@@ -2,8 +2,20 @@
  * Failed attempts, stored in the ConfigMap `kube-system/skein-acme-attempts` so that the next controller does not retry
  * any sooner.
  */
-import type { ConfigMap } from '../../../../api/types/core-v1.js';
-import type { Attempt } from './due.js';
+import type { ConfigMap } from '../types/core-v1.js';
+
+/** What is remembered of attempts that failed. */
+export interface Attempt {
+  readonly hosts: readonly string[];
+  readonly server: string;
+  /** The versions of its DNS providers. */
+  readonly providers?: string;
+  readonly failures: number;
+  readonly next: string;
+  readonly message: string;
+  /** Why single hosts have failed. */
+  readonly reasons?: Readonly<Record<string, string>>;
+}
 
 export const ATTEMPTS_NAME = 'skein-acme-attempts';
 

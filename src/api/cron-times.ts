@@ -2,7 +2,7 @@
  * The times of a schedule. Pure. Fields are interpreted in a time zone: a time that its clock skips in spring does not
  * occur that day, and one that it repeats in autumn occurs twice.
  */
-import { parseCron, type CronSchedule } from '../../../api/cron.js';
+import { parseCron, type CronSchedule } from './cron.js';
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;

@@ -1,8 +1,15 @@
 /** Which hosts Ingresses and Gateways serve with which Secret. Pure. */
-import { GATEWAY_CONTROLLER } from '../../../../api/gateway/attachment.js';
-import type { Gateway, GatewayClass } from '../../../../api/types/gateway-v1.js';
-import type { Ingress } from '../../../../api/types/networking-v1.js';
-import type { TlsUser } from './wanted.js';
+import { GATEWAY_CONTROLLER } from './attachment.js';
+import type { Gateway, GatewayClass } from '../types/gateway-v1.js';
+import type { Ingress } from '../types/networking-v1.js';
+import type { KubeObject } from '../object.js';
+
+/** An object that names a Secret for hosts that it serves. */
+export interface TlsUser {
+  readonly object: KubeObject;
+  readonly secretName: string | undefined;
+  readonly hosts: readonly string[];
+}
 
 /** A `tls` entry without hosts applies to the hosts of the rules. */
 export function ingressUsers(ingress: Ingress): TlsUser[] {
