@@ -20,7 +20,7 @@ COPY --link --chmod=755 text /
 
 describe('a build on a node', function () {
   this.timeout(BUILD_PATIENCE_MS);
-  const { buildah, work, node, skein, project } = useBuilds();
+  const { buildah, work, node, skein, project, builds } = useBuilds();
 
   it("deploys a current Dockerfile for a project's user who has no Docker, and uses the cache the next time", async () => {
     await mkdir(work, { recursive: true });
@@ -51,5 +51,15 @@ describe('a build on a node', function () {
     assert.match(await build('--build-disk', '9000Gi'), /--build-disk may be at most 10/);
     await buildah.install('too old');
     assert.match(await build(), /cannot use Buildah.*has to install Buildah 1\.39/);
+  });
+
+  it("builds another service's image first if that is a context, with the arguments of the command line", async () => {
+    const common = { build: { dockerfile_inline: `FROM ${BASE}\nARG WORD\nRUN echo "$$WORD" >/word` }, scale: 0 };
+    const app = { build: { context: 'app', additional_contexts: { parent: 'service:common' } } };
+    const output = await builds('FROM parent\nRUN tr a-z A-Z </word', {
+      top: { services: { app, common } },
+      flags: ['--build-arg', 'WORD=inherited', 'app'],
+    });
+    assert.match(output, /^INHERITED$/m);
   });
 });

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { compare, readRecord } from './comparison/compare.js';
 import { skeinEngine } from './comparison/engines.js';
 import { SAMPLE } from './comparison/projects.js';
+import { runScript, SCRIPT } from './comparison/script.js';
 import { useCluster } from './harness/cluster.js';
 import { must } from './harness/command.js';
 import { useProject } from './harness/compose.js';
@@ -208,6 +209,10 @@ describe('a Compose project', function () {
     await eventually('the socket answers', 30_000, async () => (await must('docker', list)) === 'seen-viewer-1\n');
     assert.match(await must('docker', list.with(-1, '{{.Labels}}')), /com\.github\.nginx-proxy\.nginx-proxy\.nginx=/);
     await project.must('down');
+  });
+
+  it("runs a script with Docker Compose's exit codes and output", async () => {
+    assert.deepEqual(await runScript(skeinEngine(cluster)), await readRecord(SCRIPT));
   });
 
   it('does what Docker Compose was recorded to do, or announces the difference', async () => {

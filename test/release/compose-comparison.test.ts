@@ -10,6 +10,7 @@ import { DIFFERENCES, differingFacts, type Difference } from '../e2e/comparison/
 import { dockerEngine, skeinEngine, type Engine } from '../e2e/comparison/engines.js';
 import { copyProject, PROJECTS, UNRUNNABLE, variablesOf, type Project } from '../e2e/comparison/projects.js';
 import { runScenario, type Facts } from '../e2e/comparison/scenario.js';
+import { runScript, SCRIPT } from '../e2e/comparison/script.js';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { must } from '../e2e/harness/command.js';
 
@@ -56,6 +57,13 @@ describe('projects under Docker Compose and under skein', function () {
       for (const one of await compare(skeinEngine(cluster), project, await underDocker(project))) occurred.add(one);
     });
   }
+
+  it('script: commands end and print as they do under Docker Compose', async () => {
+    const facts = await runScript(docker);
+    if (process.env['SKEIN_COMPOSE_RECORD']) await writeRecord(SCRIPT, facts);
+    assert.deepEqual(facts, await readRecord(SCRIPT), 'Docker Compose: now -> recorded');
+    assert.deepEqual(await runScript(skeinEngine(cluster)), facts, 'skein -> Docker Compose');
+  });
 
   it('every listed difference still occurs', () => {
     assert.deepEqual(

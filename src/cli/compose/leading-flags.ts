@@ -22,6 +22,11 @@ export function withCommandFirst(args: readonly string[]): readonly string[] {
     if (COMMANDS.includes(word)) return [word, ...moved, ...rest];
     const [flag = '', ...parts] = word.split('=');
     const name = SHORT.get(flag) ?? flag;
+    // Only `up` has it, and other commands then refuse it.
+    if (word === '--dry-run') {
+      moved.push('--dry-run=server');
+      continue;
+    }
     const ignored = IGNORED.find((one) => one.split(' ')[0] === name);
     if (ignored?.includes(' ') && parts.length === 0) rest.shift();
     if (ignored) continue;

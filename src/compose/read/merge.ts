@@ -56,7 +56,8 @@ export function merge(base: Tree, later: Tree, key = ''): Tree {
   if (isItems(base.value) && isItems(later.value) && !REPLACED.has(key)) {
     return { ...base, value: distinct(key, [...base.value, ...later.value]) };
   }
-  return later;
+  // A file may repeat the secret of one that it includes.
+  return base.variable !== undefined && base.value === later.value ? base : later;
 }
 
 /** Removes reset values and duplicate items. */

@@ -7,12 +7,12 @@ import type { Engine } from './engines.js';
 import { COMPARISON, type Project } from './projects.js';
 import { runScenario, type Facts } from './scenario.js';
 
-const recordOf = ({ name }: Project) => join(COMPARISON, 'recorded', `${name}.json`);
+const recordOf = ({ name }: Pick<Project, 'name'>) => join(COMPARISON, 'recorded', `${name}.json`);
 
-export const readRecord = async (project: Project): Promise<Facts> =>
+export const readRecord = async (project: Pick<Project, 'name'>): Promise<Facts> =>
   JSON.parse(await readFile(recordOf(project), 'utf8'));
 
-export const writeRecord = (project: Project, facts: Facts): Promise<void> =>
+export const writeRecord = (project: Pick<Project, 'name'>, facts: Facts): Promise<void> =>
   writeFile(recordOf(project), `${JSON.stringify(facts, null, 2)}\n`);
 
 export const factsWhere = (facts: Facts, isWanted: (key: string) => boolean): Facts =>

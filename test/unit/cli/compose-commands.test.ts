@@ -91,7 +91,8 @@ networks: {back: }`,
 
   it("gives the secrets and configs of an included file that file's variables, and does not print them", async () => {
     write({
-      'compose.yaml': 'include: [{path: part/compose.yaml, env_file: part/values.env}]',
+      'compose.yaml':
+        'include: [{path: part/compose.yaml, env_file: part/values.env}]\nsecrets: {door: {environment: CODE}}',
       'part/values.env': 'CODE=opened',
       'part/compose.yaml': `services: {reader: {image: r, secrets: [door], configs: [sign]}}
 secrets: {door: {environment: CODE}}
@@ -297,6 +298,15 @@ describe("Docker Compose's commands in a cluster", function () {
     assert.deepEqual(await oneOffs(), ['running', 'succeeded']);
     await must('up --remove-orphans');
     assert.deepEqual(await oneOffs(), ['running']);
+  });
+
+  it('up --no-recreate scales, and replaces nothing', async () => {
+    write({ web });
+    await must('up');
+    write({ web: { ...web, image: 'web:2' } });
+    await cli('up --no-recreate --scale web=3 --timeout 30s');
+    const [{ spec }] = (await list(DEPLOYMENTS)) as [Json];
+    assert.deepEqual([spec.replicas, spec.template.spec.containers[0].image], [3, 'web:1']);
   });
 
   it('ps prints templates, and filters', async () => {

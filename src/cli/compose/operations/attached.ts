@@ -8,6 +8,7 @@ import { PODS } from '../../../api/resource.js';
 import type { ContainerStatus, Pod } from '../../../api/types/core-v1.js';
 import { waitAtMost } from '../../../base/at-most.js';
 import { rfc3339 } from '../../../base/clock.js';
+import { compareText } from '../../../base/text-order.js';
 import { pathOf } from '../../../client/http-client.js';
 import { stop } from '../../../compose/deploy/commands/lifecycle.js';
 import { neededIn, up, type UpRequest } from '../../../compose/deploy/commands/up.js';
@@ -64,6 +65,8 @@ export class Exits {
   }
 }
 
+const endOf = (pod: Pod) => statusesOf(pod).find(({ state }) => state?.terminated)?.state?.terminated?.finishedAt ?? '';
+
 class Output {
   /** By pod, container and run. */
   private readonly streams = new Map<string, Promise<void>>();
@@ -118,7 +121,7 @@ export async function upUntilExit(deployment: Deployment, flags: AttachFlags, co
   const { client, clock } = session;
   const observed = await observe(client);
   const plans = neededIn(source.translate(observed), request).filter(
-    ({ workload }) => (workload.spec as { replicas?: number }).replicas !== 0,
+    ({ workload }) => workload.kind !== 'CronJob' && (workload.spec as { replicas?: number }).replicas !== 0,
   );
   const names = plans.flatMap(({ workload }) => containersOf(workload).map(({ name }) => name));
   const wanted = flags.exitCodeFrom === undefined ? undefined : objectName(flags.exitCodeFrom);
@@ -161,7 +164,8 @@ export async function upUntilExit(deployment: Deployment, flags: AttachFlags, co
   const watch = async ({ signal }: AbortController) => {
     const options = { namespace: client.namespace, labelSelector };
     const { items, resourceVersion } = await deployed.http.list(PODS, options);
-    for (const pod of items) look(pod);
+    // Several may have exited while the others started, and the first decides.
+    for (const pod of items.toSorted((a, b) => compareText(endOf(a), endOf(b)))) look(pod);
     for await (const event of deployed.http.watch(PODS, { ...options, resourceVersion, signal }))
       if (event.type !== 'BOOKMARK') look(event.object);
   };

@@ -23,7 +23,7 @@ import { check, execute } from '../operation/execute.js';
 import { refuseUnfinished } from '../observation/import-marks.js';
 import { hasExpired, isReceiver } from '../images/inspection.js';
 import { PULLED } from '../images/kept-images.js';
-import { isHeld, isSuspended, planStart } from '../plans/lifecycle-plan.js';
+import { isHeld, isSuspended, planStart, scaling } from '../plans/lifecycle-plan.js';
 import { missingClaims, observe, observeSettled, type Observed } from '../observation/observe.js';
 import { dependenciesOf } from './one-off.js';
 import { withOrigins, servicesIn, type Origin } from '../plans/origins.js';
@@ -189,10 +189,11 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
   const needed = neededIn(whole, request);
   const leftOut = wantedIn(whole, request).filter((one) => !needed.includes(one));
   const stopped = needed.flatMap((one) => (chosen.includes(one) ? [] : deployedAs(one, existing))).filter(isSuspended);
+  const scaled = needed.flatMap((one) => (chosen.includes(one) ? [] : scaling(one, deployedAs(one, existing))));
   const plan: Plan = {
     ...planned,
     before: [...external.flatMap((one) => annotation(one, ORIGIN_ANNOTATION, mark)), ...planned.before],
-    steps: [...planStart({ workloads: stopped, named: [] }, []).steps, ...planned.steps].map((step) =>
+    steps: [...planStart({ workloads: stopped, named: [] }, []).steps, ...scaled, ...planned.steps].map((step) =>
       request.isAttached ? { ...step, isAttached: true } : step,
     ),
     after: [

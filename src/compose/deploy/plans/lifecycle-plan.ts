@@ -6,6 +6,7 @@ import type { Project } from '../../read/project.js';
 import { child } from '../../read/tree.js';
 import type { Dependency } from '../../translate/dependencies.js';
 import { objectName } from '../../translate/names.js';
+import type { ServicePlan } from '../../translate/translate.js';
 import { STEADY_SECONDS } from '../../translate/workload.js';
 import { containersOf, hasCompleted, hasFinished, serviceOf } from './changes.js';
 import { restorable } from './restorable.js';
@@ -92,6 +93,16 @@ export function restarting(live: Stored, time: string): Operation[] {
     return [...suspension(live), { type: 'await-stop', workloads: [live] }, resumption(live)];
   const patch = { spec: { template: { metadata: { annotations: { [RESTARTED_AT]: time } } } } };
   return [{ type: 'patch', object: live, patch, endsPods: true }];
+}
+
+/** `up --no-recreate` still sets the number of replicas. New ones are of the version that is deployed. */
+export function scaling(service: ServicePlan, deployed: readonly Stored[]): Step[] {
+  const replicas = replicasOf(service.workload);
+  // A service without replicas has been stopped, or has completed.
+  const workload = deployed.find((one) => (replicasOf(one) || replicas) !== replicas);
+  if (!workload || replicas === undefined) return [];
+  const operations: Operation[] = [{ type: 'patch', object: workload, patch: { spec: { replicas } } }];
+  return [{ ...service, workload, dependencies: [], start: 'updated', operations }];
 }
 
 export interface Selection {
