@@ -66,6 +66,10 @@ const besides = {
     onLoad({ filter: /tsyringe\/dist\/cjs\/index\.js$/ }, ({ path }) => ({
       contents: `'use strict';require('reflect-metadata');${readFileSync(path, 'utf8')}`,
     }));
+    // It imports its own CommonJS modules lazily, and in a bundle those would have only a default export.
+    onLoad({ filter: /systeminformation\/dist\/.*\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replaceAll(/await import\((?=['"]\.)/g, 'require('),
+    }));
     // dockerode's sessions with BuildKit, which skein never opens: less to read for all that does not speak gRPC itself.
     onResolve({ filter: /^@grpc\/(grpc-js|proto-loader)$/ }, ({ path, kind }) =>
       path.endsWith('proto-loader') || kind !== 'entry-point' ? { path: 'grpc', namespace: 'empty' } : undefined,

@@ -4,11 +4,13 @@ import { readFileSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { must } from '../../e2e/harness/command.js';
+import { must, run } from '../../e2e/harness/command.js';
 import { ROOT } from '../../e2e/harness/lab.js';
 import { localAgents, startTogether, type LocalAgent } from '../../e2e/harness/local-agent.js';
 import { eventually } from '../../support/eventually.js';
 import type { Json } from '../../e2e/harness/api.js';
+
+const LAZY_IMPORTS = join(ROOT, 'test/integration/installation/lazy-imports.mjs');
 
 const POD = `
 apiVersion: v1
@@ -59,15 +61,25 @@ describe('the packed program', function () {
     assert.deepEqual(Object.keys(dependencies), shipped);
   });
 
+  it('can load every module that it imports lazily, with the names that it takes from them', async () => {
+    const { stdout, stderr, code } = await run(process.execPath, [LAZY_IMPORTS, join(folder, 'package/bundle')], {
+      timeoutMs: 120_000,
+    });
+    assert.equal(code, 0, stderr);
+    const { loaded, names, faults } = JSON.parse(stdout);
+    assert.deepEqual(faults, []);
+    assert.ok(loaded > 100 && names > 100, stdout);
+  });
+
   it('founds a cluster and runs a pod', async () => {
     const [one] = await localAgents(1, folder, 'packed');
     assert(one);
     agent = one;
-    const run = (...args: string[]) => one.skein(main, ...args);
+    const skein = (...args: string[]) => one.skein(main, ...args);
     await startTogether(main, [one]);
     const file = join(folder, 'pod.yaml');
     await writeFile(file, POD);
-    assert.equal(await run('apply', '-f', file), 'pod/packed created');
-    await eventually('the pod to run', 30_000, async () => (await run('get', 'pod', 'packed')).includes('Running'));
+    assert.equal(await skein('apply', '-f', file), 'pod/packed created');
+    await eventually('the pod to run', 30_000, async () => (await skein('get', 'pod', 'packed')).includes('Running'));
   });
 });
