@@ -16,11 +16,20 @@ function withoutExponent(text: string): string {
   return sign + digits.slice(0, point).padEnd(point, '0') + (digits.length > point ? `.${digits.slice(point)}` : '');
 }
 
+/** Numbers without digits, as YAML and as Go write them. */
+const SPECIAL = new Map([
+  ['.inf', '+Inf'],
+  ['-.inf', '-Inf'],
+  ['.nan', 'NaN'],
+]);
+
 /** A value with the bytes that it adds to the MAC. SOPS quotes a string that looks like another type. */
 function leafOf({ source = '', type }: Scalar): Leaf | null {
   if (type !== 'PLAIN') return Leaf.of(source);
   if (source === 'null' || source === '') return null;
   if (source === 'true' || source === 'false') return Leaf.of(source === 'true' ? 'True' : 'False', 'bool');
+  const special = SPECIAL.get(source);
+  if (special) return Leaf.of(special, 'float');
   if (/^-?\d{1,30}$/.test(source)) return Leaf.of(source, 'int');
   if (/^-?\d{1,30}(\.\d{1,30})?(e[-+]\d{1,3})?$/.test(source)) return Leaf.of(withoutExponent(source), 'float');
   return Leaf.of(source, /^\d{4}-\d\d-\d\dT[\d:.]{8,18}(Z|[-+]\d\d:\d\d)$/.test(source) ? 'time' : 'str');
@@ -61,7 +70,10 @@ function read(text: string): Encrypted {
 
 function literalOf({ type, text }: Leaf): string {
   if (type === 'bool') return text.toLowerCase();
-  return type === 'float' && Number.isFinite(Number(text)) ? String(Number(text)) : text;
+  if (type !== 'float') return text;
+  return Number.isFinite(Number(text))
+    ? String(Number(text))
+    : ([...SPECIAL].find(([, go]) => go === text)?.[0] ?? text);
 }
 
 /** Writes a scalar that is no string as it is, so that no digit or time zone is lost. */

@@ -28,6 +28,11 @@ describe('a file of SOPS in Git', () => {
     }
   });
 
+  it('may have numbers without digits, encrypted or not', async () => {
+    const { n_unencrypted: plain, m: secret } = parseAllDocuments(String(await decrypted('numbers.yaml')))[0]!.toJS();
+    for (const values of [plain.slice(0, 3), secret]) assert.deepEqual(values, [Infinity, -Infinity, NaN]);
+  });
+
   it('is decrypted as JSON, INI and binary', async () => {
     assert.equal(String(await decrypted('config.json')).trim(), expected('config.json').replace('\\u003c', '<').trim());
     assert.equal(String(await decrypted('config.ini')), expected('config.ini').replaceAll(/^;.*\n/gm, ''));
