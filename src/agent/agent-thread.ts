@@ -5,6 +5,7 @@ import { setMemoryBudget } from '../base/memory-budget.js';
 import { usableMemoryBytes } from '../platform/host/machine-facts.js';
 import { systemClock } from '../base/clock.js';
 import { errorText } from '../base/log.js';
+import { isRemoval, RemovedError } from '../platform/host/removed.js';
 import { keepCompiledCode } from '../platform/host/compiled-code.js';
 import { returnFreeMemory } from '../platform/host/free-memory.js';
 import { MachineShutdown } from '../platform/host/run-options.js';
@@ -53,7 +54,7 @@ async function run(): Promise<void> {
     await runAgent(config, { signal: stop.signal, onProgress, onReady }, watchdog);
   } catch (thrown) {
     // A cause may hold values that cannot be sent to another thread.
-    error = new Error(thrown instanceof Error ? thrown.message : String(thrown));
+    error = new (isRemoval(thrown) ? RemovedError : Error)(thrown instanceof Error ? thrown.message : String(thrown));
     if (thrown instanceof Error && thrown.stack) error.stack = thrown.stack;
   }
   // A thread's output goes through the main thread: wait until it has arrived.

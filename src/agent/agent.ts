@@ -25,6 +25,7 @@ import { runsPods } from './config-values.js';
 import type { WatchdogHandle } from '../cluster/quarantine/containment.js';
 import { createControlPlane } from './control-plane.js';
 import { PeerAllowlistEnforcer, registeredNames, removedText } from '../cluster/peer-allowlist.js';
+import { RemovedError } from '../platform/host/removed.js';
 import { RemovalGuard } from '../cluster/removal-guard.js';
 import { isBeingDemoted } from '../features/workers/feature.js';
 import { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
@@ -147,7 +148,7 @@ function servicesOf(peer: Peer, enrolment: Enrolment, onFailure: (error: unknown
   );
   const server = createApiServer(peer, features, (archive) => node.importImage(archive));
   const gatekeeper = new PeerAllowlistEnforcer(base, gate, mesh, replica, () =>
-    onFailure(new Error(removedText(dataDir))),
+    onFailure(new RemovedError(removedText(dataDir))),
   );
   const meshView: MeshView = { ...mesh, podAnswers: (pod) => mesh.podAnswers(sites.addresses.reachablePod(pod)) };
   const control = createControlPlane(

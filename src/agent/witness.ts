@@ -3,6 +3,7 @@
  * of two machines still has a majority when one is gone. It serves no API, runs no pods, and cannot read what is
  * secret.
  */
+import { RemovedError } from '../platform/host/removed.js';
 import { join } from 'node:path';
 import { witnessVersion } from '../api/features/version.js';
 import { packageVersion } from '../platform/host/package-version.js';
@@ -74,7 +75,9 @@ export async function runWitness(config: AgentConfig, { signal, onProgress, onRe
     onFailure: (error) => failure.reject(new Error(`the disk failed: ${errorText(error)}`, { cause: error })),
   });
   const removed = () =>
-    failure.reject(new Error(`this witness was removed from the cluster; to bring it back, empty ${config.dataDir}`));
+    failure.reject(
+      new RemovedError(`this witness was removed from the cluster; to bring it back, empty ${config.dataDir}`),
+    );
   const search = new PeerSearch(
     { ...base, transport, registered: () => replica.registry?.peers ?? [], resolve: () => Promise.resolve([]) },
     config.p2pPort,

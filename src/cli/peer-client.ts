@@ -45,7 +45,7 @@ async function findPeer(
   return undefined;
 }
 
-const urlOf = ({ address, apiPort }: PeerAddress) => `https://${address}:${apiPort}`;
+export const urlOf = ({ address, apiPort }: PeerAddress): string => `https://${address}:${apiPort}`;
 
 /** Undefined when the peer does not answer at its own address. */
 export const connectDirectly = (peer: PeerAddress, flags: ConnectionFlags, context: CliContext) =>

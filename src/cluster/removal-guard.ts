@@ -11,6 +11,7 @@ import type { Refusal } from '../p2p/libp2p/refusals.js';
 import type { PeerRegistry } from '../store/replication/peer-registry.js';
 import type { Replica } from '../store/replication/replica.js';
 import { majorityState } from './majority-state.js';
+import { RemovedError } from '../platform/host/removed.js';
 import { REMOVED, removedText } from './peer-allowlist.js';
 
 export interface RemovalGuardDeps {
@@ -99,6 +100,6 @@ export class RemovalGuard implements Service {
   }
 
   private error(): Error {
-    return new Error(removedText(this.dataDir));
+    return new RemovedError(removedText(this.dataDir));
   }
 }

@@ -1,6 +1,6 @@
 /** A machine is removed for good: nobody talks to it, nothing it has counts any more, and it may come back only as another. */
 import assert from 'node:assert/strict';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { request } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -73,7 +73,14 @@ describe('a removed peer', function () {
 
   it('ends, is missed by nobody, and its certificate counts no more', async () => {
     await seesItsNode();
-    assert.equal(await agent(1).skein(MAIN, 'peer', 'remove', 'peer-3'), 'peer "peer-3" removed; 2 registered');
+    // A laptop's kubeconfig names the peer that leaves.
+    const laptop = join(folder, 'laptop');
+    const [own, { peer, port }] = await Promise.all([readFile(agent(1).kubeconfig, 'utf8'), agent(3).open()]);
+    await writeFile(laptop, own.replace(/https:\/\/[^\s"]+/, `https://${peer}:${port}`));
+    const said = await agent(1).skein(MAIN, 'peer', 'remove', 'peer-3', '--kubeconfig', laptop);
+    assert.equal(said, 'peer "peer-3" removed; 2 registered');
+    const staying = await Promise.all([1, 2].map(async (n) => String((await agent(n).open()).port)));
+    assert.ok(staying.includes(/https:\/\/\S+:(\d+)/.exec(await readFile(laptop, 'utf8'))?.[1] ?? ''));
     assert.doesNotMatch(await agent(1).skein(MAIN, 'get', 'nodes'), /peer-3/);
     await eventually('the removed agent to end', WAIT_MS, () => Promise.resolve(!agent(3).running));
     assert.match(
@@ -94,7 +101,7 @@ describe('a removed peer', function () {
 
   it('does not start again with what it has', async () => {
     const { code, stderr } = await agent(3).runToEnd(MAIN);
-    assert.equal(code, 1, stderr);
+    assert.equal(code, 2, stderr);
     assert.match(stderr, /this machine was removed from the cluster/);
     assert.doesNotMatch(stderr, /INFO +ready|no sequencer/, 'it started its API, roles or pods');
   });
@@ -122,7 +129,7 @@ describe('a removed peer', function () {
     await agent(1).start(MAIN);
     await Promise.all([agent(1), agent(3)].map((one) => one.ready(2)));
     const refused = await agent(2).runToEnd(MAIN);
-    assert.equal(refused.code, 1, refused.stderr);
+    assert.equal(refused.code, 2, refused.stderr);
     assert.match(refused.stderr, /was refused by a peer.*removed from the cluster[^]*this machine was removed/);
     // It ends at the first refusal, and whom it dials first depends on the peers' ids.
     const staying = [agent(1), agent(3)];
@@ -138,7 +145,7 @@ describe('a removed peer', function () {
     assert.doesNotMatch(await agent(1).skein(MAIN, 'get', 'nodes'), /peer-2/);
     await Promise.all(staying.map((one) => one.kill()));
     const alone = await agent(2).runToEnd(MAIN);
-    assert.equal(alone.code, 1, alone.stderr);
+    assert.equal(alone.code, 2, alone.stderr);
     assert.match(alone.stderr, /this machine was removed from the cluster/);
     assert.doesNotMatch(alone.stderr, /INFO +ready/);
   });

@@ -14,6 +14,7 @@ import { returnFreeMemory } from '../../platform/host/free-memory.js';
 import { keepAllocatorToItself, restartFrugal, saveMemory } from '../../platform/host/frugal-memory.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
+import { isRemoval } from '../../platform/host/removed.js';
 import { systemCommand } from '../../platform/host/command.js';
 import { SystemdNotifier } from '../../platform/host/systemd-notifier.js';
 import { ensureGuard } from '../../platform/host/writer-guard.js';
@@ -180,10 +181,13 @@ async function runUntilStopped(
   }
 }
 
-/** The agent reports an expected error in one line; SKEIN_DEBUG shows where it came from. */
+/**
+ * The agent reports an expected error in one line; SKEIN_DEBUG shows where it came from. After exit
+ * status 2, systemd does not start it again.
+ */
 function oneLine(error: unknown): CliError {
   const text = error instanceof Error ? error.message : String(error);
-  return new CliError(text.split('\n')[0] ?? text, 1, { cause: error });
+  return new CliError(text.split('\n')[0] ?? text, isRemoval(error) ? 2 : 1, { cause: error });
 }
 
 async function forgetToken(

@@ -2,14 +2,14 @@
 import type { Command } from 'commander';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { CliError } from '../failure.js';
+import { CliError, systemText } from '../failure.js';
 import { isNotFound } from '../../api/errors.js';
 import { rangeText } from '../../base/version-range.js';
 import type { HttpClient } from '../../client/http-client.js';
 import { addLeavingOptions, departureOfPeer } from '../leaving/departure.js';
 import { removeMachine, type RemovalFlags } from '../leaving/removal.js';
 import { columns } from '../printers/columns.js';
-import { connectToStaying } from '../staying-peer.js';
+import { connectToStaying, replaceServer, serverOfLeaving } from '../staying-peer.js';
 import type { ClusterStatus } from './status.js';
 import { demote, promote } from '../role-change.js';
 
@@ -66,13 +66,20 @@ async function remove(name: string, flags: RemoveFlags, context: CliContext): Pr
   const asked = await connect(flags, context);
   const status = await asked.client.connection.json<ClusterStatus>({ path: '/skein/v1/status' });
   const client = await connectToStaying(name, status, flags, context);
+  const gone = serverOfLeaving(name, status, flags, context);
   const allowDataLoss = flags.allowDataLoss === true || flags.force === true;
   const deps = {
     client,
     status: () => client.connection.json<ClusterStatus>({ path: '/skein/v1/status' }),
     departure: (node: string, now: ClusterStatus) =>
       departureOfPeer(client, now, node, { ...flags, allowDataLoss }, context),
-    revoke: () => revoke(client, status, name, flags, context),
+    async revoke() {
+      await revoke(client, status, name, flags, context);
+      if (gone === undefined) return;
+      await replaceServer(gone, name, status, flags, context).catch((error: unknown) =>
+        context.stderr.write(`Warning: your kubeconfig still names that peer: ${systemText(error)}\n`),
+      );
+    },
   };
   await removeMachine(deps, name, flags, context);
 }

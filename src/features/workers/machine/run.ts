@@ -7,6 +7,7 @@ import { waitAtMost } from '../../../base/at-most.js';
 import { ServiceGroup, type Service } from '../../../base/lifecycle.js';
 import { isMachineShutdown, type RunOptions } from '../../../platform/host/run-options.js';
 import { markSecondInstance, SecondInstanceError } from '../../../platform/host/second-instance.js';
+import { RemovedError } from '../../../platform/host/removed.js';
 import { TRIAL } from '../../../installation/trial.js';
 import { RoleChange } from '../role.js';
 import type { Ending, Worker } from './worker.js';
@@ -95,5 +96,5 @@ export async function runWorkerOn(
   // The worker's pods run elsewhere by now.
   await worker.forget();
   await machine.vacateNode();
-  throw new Error('this worker was removed from the cluster; to bring it back, join with a new worker token');
+  throw new RemovedError('this worker was removed from the cluster; to bring it back, join with a new worker token');
 }
