@@ -19,6 +19,9 @@ esac
 [ "$(id -u)" = 0 ] || die 'installing needs root: run it with sudo'
 
 work=$(mktemp -d)
+# No file can be run where /tmp is mounted with noexec.
+install -m 700 /dev/null "$work/trial"
+[ -x "$work/trial" ] || { rm -r "$work"; mkdir -p /opt; work=$(mktemp -d /opt/skein-release.XXXXXX); }
 trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM
 

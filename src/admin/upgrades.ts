@@ -3,7 +3,7 @@
  * it.
  */
 import { createHash } from 'node:crypto';
-import { createReadStream, createWriteStream, existsSync } from 'node:fs';
+import { createReadStream, createWriteStream, existsSync, rmSync } from 'node:fs';
 import { mkdir, open, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
@@ -130,19 +130,23 @@ export const ownUpgrades = new Upgrades({
   isFullPeer: () => false,
 });
 
-let isPacking = false;
+/** Machines that are installed at the same time share one archive. */
+let packing: { users: number; readonly sum: Promise<string> } | undefined;
 
 /** The archive's file is gone when the result closes. */
 async function packOwnProgram(): Promise<PackedProgram> {
-  if (!shipsNode(OWN_ROOT)) throw new NodeCallError(404, 'it uses the Node.js of its machine');
-  if (isPacking) throw new NodeCallError(429, 'it is packing its program for another machine');
-  isPacking = true;
   const file = join(HOME, 'program.tar.gz');
+  if (!shipsNode(OWN_ROOT)) throw new NodeCallError(404, 'it uses the Node.js of its machine');
+  packing ??= { users: 0, sum: pack(systemCommand, OWN_ROOT, true, file).then(() => sumOf(file)) };
+  const shared = packing;
+  shared.users++;
   try {
-    await pack(systemCommand, OWN_ROOT, true, file);
-    return { sha256: await sumOf(file), content: (await open(file)).createReadStream() };
+    return { sha256: await shared.sum, content: (await open(file)).createReadStream() };
   } finally {
-    await rm(file, { force: true }).finally(() => (isPacking = false));
+    if (--shared.users === 0) {
+      packing = undefined;
+      rmSync(file, { force: true });
+    }
   }
 }
 

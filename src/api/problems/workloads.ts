@@ -1,6 +1,7 @@
 /** The problems of the cluster's workloads, Services and claims, with the nodes that they depend on. Pure. */
 import { QUARANTINE_LABEL } from '../skein/quarantine-label.js';
 import { POOLS_NAME, POOLS_NAMESPACE } from '../skein/address-holders.js';
+import { BUILD_LABEL } from '../skein/builds.js';
 import { controllerOf, type KubeObject, type Stored } from '../object.js';
 import {
   CONFIGMAPS,
@@ -76,9 +77,13 @@ export function workloadProblems(world: World): Problem[] {
 
   function check(namespace: string): Problem[] {
     const seen: Seen = {
-      // A failed pod stays after its controller has replaced it. A Job that gives up has a problem of its own.
+      // A failed pod stays after its controller has replaced it. A Job that gives up has a problem of its own,
+      // and a build tells its caller.
       pods: pods(namespace).filter(
-        (pod) => pod.status?.phase !== 'Failed' || !controllerOf(pod) || pod.metadata.deletionTimestamp,
+        (pod) =>
+          pod.status?.phase !== 'Failed' ||
+          !(controllerOf(pod) ?? pod.metadata.labels?.[BUILD_LABEL]) ||
+          pod.metadata.deletionTimestamp,
       ),
       deployments: deployments(namespace),
       jobs: jobs(namespace).filter((job) => !isScheduledJob(job) || controllerOf(job)?.kind !== CRONJOBS.kind),

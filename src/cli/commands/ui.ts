@@ -1,7 +1,9 @@
 /** `skein ui`: opens the dashboard as the user of the kubeconfig. */
+import { basename } from 'node:path';
 import type { Command } from 'commander';
+import { ADMIN_KUBECONFIG } from '../connection.js';
 import { openInBrowser } from '../browser.js';
-import { addConnectionOptions, connect, credentialsFor, type ConnectionFlags } from '../connection.js';
+import { addConnectionOptions, connect, credentialsFor, kubeconfigFiles, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 
 type Flags = ConnectionFlags & { readonly open: boolean };
@@ -30,11 +32,12 @@ async function addressOf(flags: Flags, context: CliContext): Promise<string> {
   const { client } = await connect(flags, context);
   const { token: own, server, namespace } = credentialsFor(flags, context);
   const { connection } = client;
-  // Unless a server was specified, use the address at which others reach the peer: on the peer's own machine the
-  // kubeconfig names the loopback address.
+  // An agent's own kubeconfig names the loopback address, and the browser is usually elsewhere. Any other server is the
+  // one that works from here, also behind a tunnel or a NAT.
+  const isAgents = kubeconfigFiles(flags, context).some((file) => basename(file) === ADMIN_KUBECONFIG);
   const { self, peers } = await connection.json<Peers>({ path: '/ui/peers' });
   const announced = peers.find(({ name }) => name === self)?.url;
-  const base = flags.server ?? announced ?? server;
+  const base = flags.server ?? (isAgents ? announced : undefined) ?? server;
   const token = own ?? (await connection.json<{ token: string }>({ method: 'POST', path: '/skein/v1/sessions' })).token;
   // The page opens it for a user who may not list the namespaces.
   const place = namespace === 'default' ? '' : `&/?namespace=${encodeURIComponent(namespace)}`;

@@ -1,5 +1,6 @@
 /** `skein up`: deploys a Compose project, or brings a deployed one up to date. */
 import { Option, type Command } from 'commander';
+import { isForbidden } from '../../api/errors.js';
 import { announce } from '../../compose/deploy/commands/acceptance.js';
 import { ReportedError } from '../../compose/deploy/environment.js';
 import { chosenExposure, missingLabels, type ExposureFlags } from '../../compose/deploy/observation/exposure.js';
@@ -26,7 +27,7 @@ import { diskFiles, explained, namespaceOf, printWarnings, projectWith } from '.
 import { openSession, sourceOf, type SessionFlags } from '../compose/session.js';
 import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { UsageError } from '../failure.js';
+import { CliError, describeFailure, UsageError } from '../failure.js';
 import { warnIfFromGit } from '../git/manual-change.js';
 import { jsonText, yamlText } from '../printers/documents.js';
 import { printable } from '../printers/printable.js';
@@ -149,7 +150,12 @@ async function run(services: readonly string[], flags: Flags, context: CliContex
     return;
   }
   const { deployed, session } = await openSession(flags, context, project);
-  await warnIfFromGit(session, deployed.http);
+  // This is the first request in the namespace.
+  await warnIfFromGit(session, deployed.http).catch((cause: unknown) => {
+    if (!isForbidden(cause) || flags.namespace !== undefined) throw cause;
+    const advice = `The namespace ${namespace} comes from the project's name. If yours is another, name it with -p or -n.`;
+    throw new CliError(`${describeFailure(cause).text.replace(/^error: /, '')}\n${advice}`, 1, { cause });
+  });
   const imports = flags.import && (await import('../compose/import/import.js'));
   const request: UpRequest = {
     ...flags,

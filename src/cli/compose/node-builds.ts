@@ -1,7 +1,8 @@
 /** Builds a project's images on a node of the cluster, so that the user's machine needs no Docker. */
 import { ApiError } from '../../api/errors.js';
 import type { Repository } from '../../api/registry/names.js';
-import { BUILD_SUBRESOURCE, MAX_CONTEXT_BYTES } from '../../api/skein/builds.js';
+import { PODS } from '../../api/resource.js';
+import { BUILD_LABEL, BUILD_SUBRESOURCE, MAX_CONTEXT_BYTES } from '../../api/skein/builds.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { PolicyRule } from '../../api/types/rbac-v1.js';
 import { bytesText } from '../../base/bytes-text.js';
@@ -98,6 +99,9 @@ export async function buildOnNode(
   const log = (text: string) => void stderr.write(text.split('\n').map(printable).join('\n'));
   const pod = holderOf(client.namespace, builder);
   try {
+    // A pod stays if its caller and its node's agent have both died in a build.
+    const { items } = await http.list(PODS, { namespace: client.namespace, labelSelector: BUILD_LABEL });
+    for (const one of items) if (['Succeeded', 'Failed'].includes(one.status?.phase ?? '')) await client.discard(one);
     await client.createOrFind(pod);
     await untilRunning(client, clock, pod);
     return await whenFree({ connection: http.connection, clock, log, check }, { ...builder, pod }, repository, plan);

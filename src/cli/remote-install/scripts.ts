@@ -25,6 +25,9 @@ export const INSTALL = [
   'dir=$1 sum=$2 cluster=$3',
   'shift 3',
   'tree=$(mktemp -d /var/tmp/skein-release.XXXXXX)',
+  // No file can be run where /var/tmp is mounted with noexec.
+  'install -m 700 /dev/null "$tree/trial"',
+  '[ -x "$tree/trial" ] || { rm -r "$tree"; mkdir -p /opt; tree=$(mktemp -d /opt/skein-release.XXXXXX); }',
   `trap 'rm -rf "$tree"' EXIT`,
   // The user who logged in could still change the upload, but not root's copy.
   'cp "$dir/release" "$tree/release"',

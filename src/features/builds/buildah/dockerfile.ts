@@ -13,6 +13,7 @@ const COPY_PREFIX = 'skein-files-';
 const MAX_CHARACTERS = 4 * 2 ** 20;
 /** Before this release, a stage does not see the arguments of the stage that it starts from. */
 const INHERITS_SINCE = '1.43';
+const EXCLUDES_BELOW_SOURCE_SINCE = '1.44';
 
 /** The argument with the IDs of the images. */
 export const IMAGES_KEY = 'SKEIN_IMAGES';
@@ -129,7 +130,9 @@ class Sources implements Names {
   }
 }
 
-function* linesOf(stages: Stages, sources: Sources, inherits: boolean): Generator<string> {
+function* linesOf(stages: Stages, sources: Sources, version: string): Generator<string> {
+  const isAtLeast = (least: string) => version.localeCompare(least, 'en', { numeric: true }) >= 0;
+  const [inherits, excludesBelowSource] = [isAtLeast(INHERITS_SINCE), isAtLeast(EXCLUDES_BELOW_SOURCE_SINCE)];
   for (const stage of stages.all) {
     yield sources.from(stage);
     if (!stages.needed.has(stage)) continue;
@@ -137,7 +140,8 @@ function* linesOf(stages: Stages, sources: Sources, inherits: boolean): Generato
     let shell = inheritedBy(stages.all, stage, 'SHELL').at(-1);
     for (const step of stage.steps) {
       if (step.keyword === 'SHELL' && !step.isDeferred) shell = step;
-      yield* stepsFor(withShell(step, shell), step.isDeferred ? AS_WRITTEN : sources).map(textOf);
+      const { source, keyOf, copyOf } = step.isDeferred ? AS_WRITTEN : sources;
+      yield* stepsFor(withShell(step, shell), { source, keyOf, copyOf, excludesBelowSource }).map(textOf);
     }
   }
 }
@@ -150,9 +154,8 @@ export function forBuildah(text: string, options: BuildOptions, own: string, ver
   const stages = stagesOf(file, options.target ?? '', given, platformArguments(own, wanted));
   checkOrder(stages);
   const sources = new Sources(stages, file.escape, { own, wanted }, options.contexts);
-  const inherits = version.localeCompare(INHERITS_SINCE, 'en', { numeric: true }) >= 0;
   let body = '';
-  for (const line of linesOf(stages, sources, inherits)) {
+  for (const line of linesOf(stages, sources, version)) {
     body += `${line}\n`;
     if (body.length > MAX_CHARACTERS) throw new DockerfileError('it grows too large when it is prepared');
   }

@@ -21,6 +21,12 @@ const GIB = 2 ** 30;
 const prepared = (text: string, version = '1.43') => forBuildah(text, OPTIONS, 'linux/amd64', version);
 
 describe('a build with Buildah', () => {
+  it('puts the source before a pattern of --exclude only where Buildah does not', () => {
+    const copy = (version: string) =>
+      /^COPY .*/m.exec(prepared('FROM a\nCOPY --exclude=*.md src /s/', version).text)?.[0];
+    assert.deepEqual(['1.43', '1.44'].map(copy), ['COPY --exclude=src/*.md src /s/', 'COPY --exclude=*.md src /s/']);
+  });
+
   it('names base images so that none is taken for a path, or for a stage', () => {
     const digest = 'a'.repeat(64);
     const { text, images } = prepared(
