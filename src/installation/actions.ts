@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { CommandError, type Command } from '../platform/host/command.js';
+import type { Program } from '../platform/host/programs.js';
 
 export type Action =
   | { readonly do: 'write'; readonly path: string; readonly text: string; readonly mode: number }
@@ -10,7 +11,7 @@ export type Action =
   | { readonly do: 'remove'; readonly path: string }
   | {
       readonly do: 'run';
-      readonly argv: readonly [string, ...string[]];
+      readonly argv: readonly [Program, ...string[]];
       readonly input?: string;
       readonly timeoutMs?: number;
       /** Matches an error message that means there was nothing to do. */

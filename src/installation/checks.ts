@@ -10,6 +10,7 @@ import {
   versionProblem,
   type VersionedProgram,
 } from '../platform/host/program-versions.js';
+import { PROGRAM_GROUPS, type ProgramGroup } from '../platform/host/programs.js';
 import { kernelVersions } from '../platform/host/kernel-versions.js';
 import { kernelHasWireguard } from '../node/network/wireguard/device.js';
 import { DOCKER_SNAP_PROBLEM } from './docker-snap.js';
@@ -64,35 +65,9 @@ export interface Finding {
   readonly protects?: true;
 }
 
-/** Program to the Debian package that has it. */
-export const PROGRAMS: Readonly<Record<string, string>> = {
-  iptables: 'iptables',
-  ip: 'iproute2',
-  sysctl: 'procps',
-  nsenter: 'util-linux',
-};
-const NO_WIREGUARD = 'pod traffic cannot be encrypted, and none passes between this machine and others';
-const NO_BUILDAH = 'Buildah cannot build on this machine';
-/** Optional programs: without them an agent works, but with fewer features. */
-const USEFUL: Readonly<Record<string, { readonly packages: readonly string[]; readonly without: string }>> = {
-  nft: {
-    packages: ['nftables'],
-    without: 'pods that a NetworkPolicy selects, as most Compose services, do not start here',
-  },
-  haproxy: { packages: ['haproxy'], without: 'Ingresses, Gateways and the URLs of Compose projects do not answer' },
-  docker: { packages: ['docker-cli', 'docker-buildx'], without: '`skein up` cannot build images or import projects' },
-  apparmor_parser: { packages: ['apparmor'], without: 'containers cannot start with an AppArmor profile' },
-  arping: { packages: ['iputils-arping'], without: 'the addresses of load balancers are not announced' },
-  conntrack: { packages: ['conntrack'], without: 'UDP flows to deleted endpoints last until they time out' },
-  btrfs: { packages: ['btrfs-progs'], without: 'volumes have no size limits, replicas or snapshots' },
-  restic: { packages: ['restic'], without: 'there can be no scheduled backups' },
-  buildah: { packages: ['buildah'], without: 'this machine cannot build current Dockerfiles for the cluster' },
-  'mkfs.ext4': { packages: ['e2fsprogs'], without: NO_BUILDAH },
-  pivot_root: { packages: ['util-linux-extra'], without: NO_BUILDAH },
-  wg: { packages: ['wireguard-tools'], without: NO_WIREGUARD },
-  'wireguard-go': { packages: ['wireguard-go'], without: `the kernel has no WireGuard either, so ${NO_WIREGUARD}` },
-};
-const PROTECTING = ['nft', 'wg', 'wireguard-go'];
+const CHECKED: readonly ProgramGroup[] = PROGRAM_GROUPS.filter(
+  ({ need }) => need !== 'on demand' && need !== 'if present',
+);
 
 const PORTS = 'TCP 6443, 7443 and 10250 and UDP 7444';
 const WITNESS_PORTS = 'TCP 7443';
@@ -164,8 +139,13 @@ function judgeForPods(facts: MachineFacts, engine: EngineFacts): Finding[] {
     remedy: installCommand(facts, packages),
     packages,
   });
-  const lacking = missing.filter((name) => name in PROGRAMS);
-  const packages = [...new Set(lacking.map((name) => PROGRAMS[name] ?? name))];
+  const absent = CHECKED.map((group) => ({
+    ...group,
+    names: group.names.filter((name) => missing.includes(name)),
+  })).filter(({ names }) => names.length > 0);
+  const required = absent.filter(({ need }) => need === 'required');
+  const lacking = required.flatMap(({ names }) => names);
+  const packages = required.flatMap((group) => group.packages);
   return [
     lacking.length === 0
       ? { level: 'ok', text: 'the required programs are installed' }
@@ -174,11 +154,11 @@ function judgeForPods(facts: MachineFacts, engine: EngineFacts): Finding[] {
     judgeEngine(facts, engine),
     facts.hasMemoryCgroup ? { level: 'ok', text: 'the memory cgroup is enabled' } : NO_MEMORY_CGROUP,
     judgeKernel(facts.kernel),
-    ...Object.entries(USEFUL)
-      .filter(([name]) => missing.includes(name))
-      .map(([name, useful]) => ({
-        ...lacks('warning', `${name} is missing: ${useful.without}`, useful.packages),
-        ...(PROTECTING.includes(name) && { protects: true as const }),
+    ...absent
+      .filter(({ need }) => need !== 'required')
+      .map(({ names, without, need, packages: own }) => ({
+        ...lacks('warning', `${names.join(', ')} ${names.length > 1 ? 'are' : 'is'} missing: ${without}`, own),
+        ...(need === 'protecting' && { protects: true as const }),
       })),
     ...(facts.outdated ?? []).map((text): Finding => ({ level: 'warning', text, remedy: NEWER_VERSION })),
     ...judgeWireguard(facts),
@@ -258,7 +238,7 @@ async function missingPrograms(
   engine: EngineFacts,
   servesIngress: boolean,
 ): Promise<string[]> {
-  const absent = [...Object.keys(PROGRAMS), ...Object.keys(USEFUL)].filter((name) => !inPath(name, path));
+  const absent = CHECKED.flatMap(({ names }) => names).filter((name) => !inPath(name, path));
   const appArmor = await readFile('/sys/module/apparmor/parameters/enabled', 'utf8').catch(() => 'N');
   const builds = !absent.includes('buildah') || (await offersRecentBuildah(command));
   const isNeeded: Readonly<Record<string, boolean>> = {

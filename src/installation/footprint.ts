@@ -11,7 +11,7 @@ import { POD_RULE_REMOVAL, PROBE_RULE_PRIORITY, PROBE_TABLES, ROUTE_PROTOCOL } f
 
 export interface Footprint {
   /** Texts of `iptables-save` by program: `iptables`, and `ip6tables` where it is. */
-  readonly firewalls: ReadonlyMap<string, string>;
+  readonly firewalls: ReadonlyMap<'iptables' | 'ip6tables', string>;
   /** `inet skein-policy`: family and name of nftables' tables. */
   readonly tables: readonly string[];
   readonly links: readonly string[];

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { readFile, readlink } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import type { Command } from '../platform/host/command.js';
+import type { Program } from '../platform/host/programs.js';
 import { ORIGINAL_STATE, COMMAND } from './layout.js';
 import { POD_RULE_PRIORITY, ROUTE_PROTOCOL } from '../node/network/model.js';
 import { isViewMount } from '../volumes/mounts/kubelet-view.js';
@@ -11,7 +12,7 @@ import { KUBELET_DIR, type OriginalState, type Footprint } from './footprint.js'
 /** What the agent's network and proxy set, and was otherwise before. */
 const SYSCTLS = ['net.ipv4.ip_forward', 'net.ipv4.conf.all.route_localnet', 'net.ipv6.conf.all.forwarding'];
 
-async function outputOf(command: Command, program: string, ...args: string[]): Promise<string> {
+async function outputOf(command: Command, program: Program, ...args: string[]): Promise<string> {
   try {
     const { code, stdout } = await command.run(program, args);
     return code === 0 ? stdout : '';

@@ -19,6 +19,10 @@ const RPM_NAMES: Readonly<Record<string, string>> = {
   'iputils-arping': 'iputils',
   apparmor: 'apparmor-parser',
   'util-linux-extra': 'util-linux',
+  mount: 'util-linux',
+  dash: 'bash',
+  'libc-bin': 'glibc',
+  'openssh-client': 'openssh-clients',
 };
 const RED_HAT_NAMES: Readonly<Record<string, string>> = { ...RPM_NAMES, iproute2: 'iproute', procps: 'procps-ng' };
 const FROM_DOCKER: Readonly<Record<string, { readonly name: string; readonly unit: string }>> = {
@@ -83,7 +87,8 @@ export async function installFindings(
       findings.flatMap(({ packages = [] }) => packages),
     );
   for (const [program = '', ...args] of lines) {
-    if (!['dnf', 'yum', 'zypper'].includes(program)) throw new Error('there is no known package manager');
+    if (program !== 'dnf' && program !== 'yum' && program !== 'zypper')
+      throw new Error('there is no known package manager');
     await runOrThrow(deps.command, program, args, APT_OPTIONS);
   }
 }

@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs';
 import { readFile, realpath, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Command } from '../platform/host/command.js';
+import { ownProgram } from '../platform/host/programs.js';
 import { applyAction, type Action } from './actions.js';
 import { CONFIG, CURRENT, HOME, START, UNIT_NAME } from './layout.js';
 import { buildOf, currentBuild, InvalidReleaseError, placeBuild, removeOldBuilds, unpack } from './program.js';
@@ -30,7 +31,7 @@ export async function upgradeState(): Promise<UpgradeState> {
 async function tryBuild(command: Command, place: string): Promise<string | undefined> {
   const ask = (...args: string[]) =>
     command
-      .run(join(place, 'bin/skein'), args, { timeoutMs: 60_000 })
+      .run(ownProgram(join(place, 'bin/skein')), args, { timeoutMs: 60_000 })
       .catch((error: Error) => ({ code: -1, stderr: error.message }));
   const said = ({ stderr }: { stderr: string }) => stderr.trim().split('\n')[0] ?? '';
   // This also detects an archive for another CPU architecture.

@@ -8,6 +8,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { systemClock } from '../../src/base/clock.js';
 import { runOrThrow } from '../../src/platform/host/command.js';
 import { launchedCommand } from '../../src/platform/host/launcher.js';
+import { ownProgram } from '../../src/platform/host/programs.js';
 import { silentLogger } from '../../src/base/log.js';
 import { noMetrics } from '../../src/base/metrics.js';
 import { seededRandom } from '../../src/base/random.js';
@@ -244,7 +245,7 @@ const UNITS: Readonly<Record<string, number>> = { us: 0.001, ms: 1, s: 1000 };
 
 async function load(port: number, seconds: number): Promise<{ rate: number; p99: number }> {
   const args = ['-t1', `-c${CONNECTIONS}`, `-d${seconds}s`, '--latency', '-H', 'Host: h1.example.com'];
-  const { stdout } = await launchedCommand.run('wrk', [...args, `http://127.0.0.1:${port}/`]);
+  const { stdout } = await launchedCommand.run(ownProgram('wrk'), [...args, `http://127.0.0.1:${port}/`]);
   const rate = /Requests\/sec:\s+([\d.]+)/.exec(stdout)?.[1];
   const p99 = /99%\s+([\d.]+)(us|ms|s)/.exec(stdout);
   if (rate === undefined || !p99 || stdout.includes('Non-2xx')) throw new Error(`wrk: ${stdout}`);

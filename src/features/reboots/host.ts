@@ -4,6 +4,7 @@ import { DEFAULT_REBOOT_COMMAND, DEFAULT_REBOOT_FILE } from '../../api/skein/reb
 import type { Clock } from '../../base/clock.js';
 import { CommandError, type Command } from '../../platform/host/command.js';
 import type { MachineInstance } from '../../platform/host/machine-instance.js';
+import { ownProgram } from '../../platform/host/programs.js';
 import { UNIT_NAME } from '../../installation/layout.js';
 import type { Host } from './machine.js';
 
@@ -68,7 +69,7 @@ export function createHost(
     async reboot() {
       if (refusal !== undefined) throw new Error(refusal);
       const [program = '', ...args] = words;
-      const result = await command.run(program, args, { timeoutMs: COMMAND_TIMEOUT_MS });
+      const result = await command.run(ownProgram(program), args, { timeoutMs: COMMAND_TIMEOUT_MS });
       // The shutdown itself may end the command with a signal.
       if (result.code > 0) throw new CommandError(program, args, result);
     },

@@ -10,6 +10,7 @@ import { runOrThrow } from '../../platform/host/command.js';
 import { launchedCommand } from '../../platform/host/launcher.js';
 import { nativeProgram } from '../../platform/host/native.js';
 import { putProgram } from '../../platform/host/put-program.js';
+import type { Program } from '../../platform/host/programs.js';
 import { Holder, HolderError, type HolderListener, type Packet } from './holder.js';
 import { countsIn, planRules, PROBE_SOURCE, type WantedRules } from './rules.js';
 import { swallowsSignals } from './shells.js';
@@ -34,7 +35,7 @@ export interface Kernel {
 }
 
 const PROGRAMS = { IPv4: 'iptables', IPv6: 'ip6tables' } as const;
-const run = (program: string, args: string[], input = '') => runOrThrow(launchedCommand, program, args, { input });
+const run = (program: Program, args: string[], input = '') => runOrThrow(launchedCommand, program, args, { input });
 
 export class LinuxKernel implements Kernel {
   probeSource: string | undefined;

@@ -18,6 +18,7 @@ import { parseAddress, specialRangeOf, type IpAddress } from '../../base/ip-addr
 import type { Iproute } from '../../platform/host/network-languages.js';
 import type { Cancel, Clock } from '../../base/clock.js';
 import { runOrThrow, type Command, type CommandResult } from '../../platform/host/command.js';
+import { groupOf } from '../../platform/host/programs.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { ADDRESS_HOLDERS, readHolders } from '../../api/skein/address-holders.js';
@@ -31,7 +32,6 @@ import {
   deleteAddressCommand,
   interfaceStateOf,
   showLinkCommand,
-  PROGRAMS,
   addAddressCommand,
 } from './neighbours.js';
 
@@ -240,8 +240,8 @@ export class AddressHolder implements Service {
     const text = errorText(error);
     this.deps.log.warn(what, { error: text });
     const program = /spawn (\S+) ENOENT/.exec(text)?.[1] ?? '';
-    if (!Object.hasOwn(PROGRAMS, program)) return;
-    const cause = `${program} is missing (Debian: apt install ${PROGRAMS[program]})`;
+    if (!['arping', 'ndisc6', 'ndptool'].includes(program)) return;
+    const cause = `${program} is missing (Debian: apt install ${groupOf(program)?.packages.join(' ')})`;
     this.deps.faults?.set('AddressesNotAnnounced', cause);
     if (this.missing.has(program)) return;
     this.missing.add(program);

@@ -6,13 +6,6 @@ import type { Command } from '../../platform/host/command.js';
 import type { IpAddress } from '../../base/ip-address.js';
 import { iproute, type Iproute } from '../../platform/host/network-languages.js';
 
-/** The packages of Debian that have them. */
-export const PROGRAMS: Readonly<Record<string, string>> = {
-  arping: 'iputils-arping',
-  ndisc6: 'ndisc6',
-  ndptool: 'libndp-tools',
-};
-
 /** Machines of one link answer within a few milliseconds, busy ones too: their kernels do. */
 const SILENCE_MS = 500;
 
@@ -64,11 +57,10 @@ export async function probeAddress(
     if (code === 2) return undefined;
     throw new Error(`ndisc6 ended with ${code}: ${stderr.trim()}`);
   }
-  const ask = ['arping', '-D', '-c', '1', '-w', '1', '-I', device, ip];
+  const ask = ['-D', '-c', '1', '-w', '1', '-I', device, ip];
   // arping's own timeout is in whole seconds only.
-  const line = soon ? ['timeout', '--preserve-status', '-s', 'INT', String(SILENCE_MS / 1000), ...ask] : ask;
-  const [program = '', ...args] = line;
-  const { code, stdout } = await command.run(program, args);
+  const limit = ['--preserve-status', '-s', 'INT', String(SILENCE_MS / 1000), 'arping'];
+  const { code, stdout } = await (soon ? command.run('timeout', [...limit, ...ask]) : command.run('arping', ask));
   const found = /\[([0-9A-Fa-f:]{17})\]/.exec(stdout)?.[1]?.toLowerCase();
   if (found !== undefined) return found;
   if (code === 0 && (!soon || /^Sent [1-9]/m.test(stdout))) return undefined;

@@ -11,6 +11,7 @@ import { runOrThrow } from '../../platform/host/command.js';
 import { launchedCommand } from '../../platform/host/launcher.js';
 import { RuntimeError } from '../runtime/runtime.js';
 import { SYSTEM_ROOTS } from '../../platform/host/system-roots.js';
+import { ownProgram } from '../../platform/host/programs.js';
 
 const BUNDLE = fileURLToPath(new URL('../../', import.meta.url));
 /** Before version 2.34, glibc loads these when it first resolves a name. */
@@ -26,7 +27,7 @@ export async function selfReference(): Promise<string> {
 
 /** Another process is asked, because a report stops all threads of its process. */
 async function libraries(): Promise<string[]> {
-  const listed = await runOrThrow(launchedCommand, process.execPath, [
+  const listed = await runOrThrow(launchedCommand, ownProgram(process.execPath), [
     '-p',
     'process.report.getReport().sharedObjects.join("\\n")',
   ]);

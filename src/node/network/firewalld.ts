@@ -7,6 +7,7 @@
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Command } from '../../platform/host/command.js';
+import type { Program } from '../../platform/host/programs.js';
 import { errorText } from '../../base/log.js';
 import {
   acceptsAll,
@@ -135,7 +136,7 @@ export class Firewalld {
     return answer ?? '';
   }
 
-  private async output(program: string, args: readonly string[]): Promise<string | undefined> {
+  private async output(program: Program, args: readonly string[]): Promise<string | undefined> {
     try {
       const { code, stdout } = await this.command.run(program, args);
       return code === 0 ? stdout : undefined;

@@ -1,5 +1,6 @@
 /** Reads the kernel's network state and carries a {@link NetworkPlan} out, by means of iproute2 and iptables. */
 import { CommandError, runOrThrow, type Command } from '../../platform/host/command.js';
+import type { ProgramName } from '../../platform/host/programs.js';
 import type { Iproute } from '../../platform/host/network-languages.js';
 import { complaintOf } from '../../platform/host/rejected-input.js';
 import { planIptables, planIptablesRemoval, planSenders, type Senders } from './packet-filter.js';
@@ -64,7 +65,7 @@ export class Kernel {
    */
   async observe(withIpv6 = false, known?: Observed): Promise<Observed> {
     const { command, settings } = this;
-    const run = (program: string, ...args: string[]) => runOrThrow(command, program, args);
+    const run = (program: ProgramName, ...args: string[]) => runOrThrow(command, program, args);
     const [links, routes, iptables] = await Promise.all([
       run('ip', '-j', 'addr', 'show'),
       run('ip', '-j', '-4', 'route', 'show', 'proto', String(ROUTE_PROTOCOL)),
@@ -115,7 +116,7 @@ export class Kernel {
       ),
     );
     if (!hasIpv6(sysctls)) return undefined;
-    const run = (program: string, ...args: string[]) => runOrThrow(command, program, args);
+    const run = (program: ProgramName, ...args: string[]) => runOrThrow(command, program, args);
     const tunnel = links.some(({ ifname }) => ifname === settings.vxlanDevice);
     const [routes, neighbours, iptables] = await Promise.all([
       run('ip', '-j', '-6', 'route', 'show', 'proto', String(ROUTE_PROTOCOL)),
@@ -141,7 +142,7 @@ export class Kernel {
   async execute(plan: NetworkPlan): Promise<ReadonlyMap<string, string>> {
     const { command } = this;
     const refused = new Map<string, string>();
-    const batch = async (program: string, lines: readonly Iproute[]) => {
+    const batch = async (program: ProgramName, lines: readonly Iproute[]) => {
       if (lines.length === 0) return;
       const args = ['-force', '-batch', '-'];
       const result = await command.run(program, args, { input: `${lines.join('\n')}\n` });

@@ -4,6 +4,7 @@
  * brings an iptables of its own. Where the place that is not ours refuses anything, pods are let through there too.
  */
 import { runOrThrow, type Command } from '../../platform/host/command.js';
+import { type IptablesBackend } from '../../platform/host/programs.js';
 import { planIptables, planIptablesRemoval, type FilterSettings } from './packet-filter.js';
 
 type Program = 'iptables' | 'ip6tables';
@@ -18,7 +19,7 @@ const LEGACY_TABLES: Readonly<Record<Program, string>> = {
 export const refuses = (saved: string): boolean => /^:(INPUT|FORWARD) DROP|^-A .* -j (DROP|REJECT)/m.test(saved);
 
 export class OtherBackend {
-  private readonly others = new Map<Program, string>();
+  private readonly others = new Map<Program, IptablesBackend>();
 
   constructor(
     private readonly command: Command,
@@ -38,12 +39,14 @@ export class OtherBackend {
     if (found && text) await this.restore(found.other, text);
   }
 
-  private async restore(other: string, input: string): Promise<void> {
+  private async restore(other: IptablesBackend, input: string): Promise<void> {
     await runOrThrow(this.command, `${other}-restore`, ['--noflush', '-w', '5'], { input });
   }
 
   /** The other one's filter table; undefined without one. */
-  private async find(program: Program): Promise<{ readonly other: string; readonly saved: string } | undefined> {
+  private async find(
+    program: Program,
+  ): Promise<{ readonly other: IptablesBackend; readonly saved: string } | undefined> {
     const other = this.others.get(program) ?? (await this.nameOther(program));
     this.others.set(program, other);
     if (other.endsWith('-legacy')) {
@@ -54,12 +57,12 @@ export class OtherBackend {
     return saved === '' ? undefined : { other, saved };
   }
 
-  private async nameOther(program: Program): Promise<string> {
+  private async nameOther(program: Program): Promise<IptablesBackend> {
     return (await this.output(program, '--version')).includes('nf_tables') ? `${program}-legacy` : `${program}-nft`;
   }
 
   /** The output is empty when the program fails or is missing: then nothing can have used it. */
-  private async output(program: string, ...args: string[]): Promise<string> {
+  private async output(program: Parameters<Command['run']>[0], ...args: string[]): Promise<string> {
     try {
       const { code, stdout } = await this.command.run(program, args);
       return code === 0 ? stdout : '';

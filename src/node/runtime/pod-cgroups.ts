@@ -32,7 +32,10 @@ function curvedWeight(shares: number): number {
 }
 
 /** The first version of each OCI runtime that uses the curve. */
-const CURVE_SINCE = { runc: '1.3.2', crun: '1.23' };
+const CURVE_SINCE = [
+  ['runc', '1.3.2'],
+  ['crun', '1.23'],
+] as const;
 
 export class PodCgroups {
   constructor(
@@ -83,7 +86,7 @@ export class PodCgroups {
 
   /** The pod competes with containers, so its shares are converted as the machine's OCI runtime converts theirs. */
   private async weightOf(shares: number): Promise<number> {
-    for (const [program, since] of Object.entries(CURVE_SINCE)) {
+    for (const [program, since] of CURVE_SINCE) {
       // error-exempt: the program is not installed.
       const result = await this.command.run(program, ['--version']).catch(() => undefined);
       const version = /version (\d[\d.]*)/.exec(result?.stdout ?? '')?.[1];

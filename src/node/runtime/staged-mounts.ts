@@ -11,6 +11,7 @@ import { getSystemErrorName } from 'node:util';
 import type { Command } from '../../platform/host/command.js';
 import { nativeProgram } from '../../platform/host/native.js';
 import { putProgram } from '../../platform/host/put-program.js';
+import { ownProgram } from '../../platform/host/programs.js';
 import { RuntimeError, type Mount } from './runtime.js';
 import { findInRootfs } from './containerd/rootfs.js';
 
@@ -108,7 +109,7 @@ export class StagedMounts {
       this.installed = undefined;
       throw error;
     });
-    const { code } = await this.command.run(this.program, args);
+    const { code } = await this.command.run(ownProgram(this.program), args);
     if (code !== 0)
       throw new RuntimeError('ERR_RUN_CONTAINER', problem(code > 0 ? getSystemErrorName(-code) : 'killed'));
   }

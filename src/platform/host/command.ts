@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process';
 import { systemClock, type Cancel } from '../../base/clock.js';
 import { watchProgress } from '../../base/progress.js';
 import { diskProgress } from './disk-progress.js';
+import type { Program } from './programs.js';
 
 export interface CommandResult {
   /** Exit code; -1 when a signal ended it. */
@@ -31,7 +32,7 @@ export interface CommandOptions {
 
 export interface Command {
   /** Runs a program without a shell. Resolves for every exit code; rejects when it cannot be started (`ENOENT`). */
-  run(program: string, args: readonly string[], options?: CommandOptions): Promise<CommandResult>;
+  run(program: Program, args: readonly string[], options?: CommandOptions): Promise<CommandResult>;
 }
 
 /** Calls `onLate` when a program has used up the time that its options allow. */
@@ -56,7 +57,7 @@ export class CommandError extends Error {
 /** Runs and returns the standard output. Throws {@link CommandError} unless the program ended with 0. */
 export async function runOrThrow(
   command: Command,
-  program: string,
+  program: Program,
   args: readonly string[],
   options: CommandOptions = {},
 ): Promise<string> {

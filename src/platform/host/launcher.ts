@@ -23,6 +23,7 @@ import {
   type CommandResult,
 } from './command.js';
 import { nativeScript } from './native.js';
+import type { Program } from './programs.js';
 import { ShellWordError, shellWords } from './shell-words.js';
 
 interface Waiting {
@@ -39,7 +40,7 @@ class Launcher implements Command {
   private rest = '';
   private serial = 0;
 
-  async run(program: string, args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
+  async run(program: Program, args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
     // The shell's `exec` and `command` would take it for one of their own options.
     if (program.startsWith('-')) throw new ShellWordError(`not the name of a program: ${program}`);
     const shell = this.start();

@@ -11,6 +11,7 @@ import { PassThrough, Readable, type Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { runOrThrow, type Command, type CommandResult } from './command.js';
 import { nativeScript } from './native.js';
+import type { Program } from './programs.js';
 
 export type Bytes = AsyncIterable<Uint8Array>;
 export type FileContent = string | Iterable<string> | Bytes;
@@ -43,7 +44,7 @@ const GRACE_MS = 30_000;
 /** Resolves for every exit code. Rejects with what `input` or `output` threw, or with the signal's reason. */
 export async function runPiped(
   deps: PipedDeps,
-  program: string,
+  program: Program,
   args: readonly string[],
   options: PipedOptions,
 ): Promise<CommandResult> {

@@ -7,6 +7,7 @@ import { unlessMissing } from '../../base/expected-errors.js';
 import type { Command, CommandOptions, CommandResult } from '../../platform/host/command.js';
 import { nativeProgram } from '../../platform/host/native.js';
 import { putProgram } from '../../platform/host/put-program.js';
+import { ownProgram } from '../../platform/host/programs.js';
 import { PoolError } from './volume-pool.js';
 
 /** The room of a subvolume. */
@@ -145,7 +146,7 @@ export class Extents {
   private async run(args: readonly string[], options: CommandOptions): Promise<CommandResult> {
     try {
       await (this.installed ??= this.install());
-      return await this.command.run(this.program, args, options);
+      return await this.command.run(ownProgram(this.program), args, options);
     } catch (error) {
       this.installed = undefined;
       throw error;

@@ -4,6 +4,7 @@
  */
 import { open, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { runOrThrow, type Command } from '../../platform/host/command.js';
+import type { Program } from '../../platform/host/programs.js';
 import { renameForGood } from '../../base/directories.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { exists, fallBackOn, ifMissing } from '../../base/expected-errors.js';
@@ -26,7 +27,7 @@ const LABEL = 'skein';
 
 const runner =
   (command: Command, disk?: string) =>
-  async (program: string, ...args: readonly string[]): Promise<string> =>
+  async (program: Program, ...args: readonly string[]): Promise<string> =>
     (await runOrThrow(command, program, args, { timeoutMs: TIMEOUT_MS, ...(disk !== undefined && { disk }) })).trim();
 
 const btrfsArguments = (options: string, device: string, target: string) =>

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../../src/base/clock.js';
 import { runOrThrow, systemCommand, type Command } from '../../../src/platform/host/command.js';
+import { ownProgram } from '../../../src/platform/host/programs.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { attachSandbox, detachSandbox } from '../../../src/node/network/attachment.js';
 import { showLink } from '../../../src/node/network/netlink/messages.js';
@@ -78,7 +79,7 @@ describe('a pod on the bridge', function () {
   for (const way of ['netlink', 'programs'] as const) {
     describe(`connected by ${way}`, () => {
       const reached = ({ command }: { command: Command }) =>
-        command.run('curl', ['--silent', '--max-time', '1', `http://${TO.address}/`]);
+        command.run(ownProgram('curl'), ['--silent', '--max-time', '1', `http://${TO.address}/`]);
 
       it('is reached at once by the address that another had a moment ago', async () => {
         const machine = await machineBy(way);
@@ -121,7 +122,10 @@ describe('a pod on the bridge', function () {
     relay.close();
     await rm(join(directory, 'relay'));
     await attachSandbox(machine, 'one', { ...TO, pid: (await start()).pid });
-    assert.equal((await machine.command.run('curl', ['--silent', '--max-time', '1', TO.address])).code, REFUSED);
+    assert.equal(
+      (await machine.command.run(ownProgram('curl'), ['--silent', '--max-time', '1', TO.address])).code,
+      REFUSED,
+    );
   });
 
   for (const ipv6 of [undefined, IPV6]) {
@@ -157,7 +161,8 @@ describe('a pod on the bridge', function () {
   }
 
   describe('the program that speaks to the kernel', () => {
-    const itsPid = async () => Number(await runOrThrow(systemCommand, 'pgrep', ['-f', join(directory, 'relay')]));
+    const itsPid = async () =>
+      Number(await runOrThrow(systemCommand, ownProgram('pgrep'), ['-f', join(directory, 'relay')]));
 
     it('gives each of many who ask at once the answer of their own', async () => {
       const { pid } = await start();

@@ -8,6 +8,7 @@ import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { systemClock } from '../../../src/base/clock.js';
 import { runOrThrow, systemCommand } from '../../../src/platform/host/command.js';
+import { ownProgram } from '../../../src/platform/host/programs.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { IptablesProxier } from '../../../src/node/proxy/iptables-proxier.js';
@@ -130,7 +131,7 @@ async function obey(order: Order): Promise<string> {
     }
     case 'run': {
       const [program = '', ...args] = order.line;
-      return runOrThrow(systemCommand, program, args);
+      return runOrThrow(systemCommand, ownProgram(program), args);
     }
   }
 }

@@ -10,6 +10,7 @@ import { silentLogger as log } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { systemCommand, type Command } from '../../../src/platform/host/command.js';
 import { unmountBelow } from '../../../src/platform/host/mounts.js';
+import { ownProgram } from '../../../src/platform/host/programs.js';
 import { removeDataDirectory } from '../../../src/installation/data-directory.js';
 import { uuidAt } from '../../../src/volumes/pool/btrfs-counters.js';
 import { MachinePool } from '../../../src/volumes/pool/machine-pool.js';
@@ -33,7 +34,8 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
   /** A word of the commands that fail. */
   let failing: string | undefined;
   const command: Command = {
-    run: (program, args, options) => systemCommand.run(args[0] === failing ? 'false' : program, args, options),
+    run: (program, args, options) =>
+      systemCommand.run(args[0] === failing ? ownProgram('false') : program, args, options),
   };
   const fileOf = (name: string) => join(pool.mount, 'volumes', name, 'rows');
   const damage = (name: string) => rot(join(root, 'volumes/pool.img'), `the rows of ${name}`);

@@ -11,6 +11,7 @@ import { COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { silentLogger as log } from '../../../src/base/log.js';
 import { systemCommand as command, type Command } from '../../../src/platform/host/command.js';
 import { unmountBelow } from '../../../src/platform/host/mounts.js';
+import { ownProgram } from '../../../src/platform/host/programs.js';
 import { clearStaleGroups } from '../../../src/volumes/pool/btrfs-quotas.js';
 import { RECLAIM_BYTES_PER_SECOND } from '../../../src/volumes/pool/extents.js';
 import { MachinePool } from '../../../src/volumes/pool/machine-pool.js';
@@ -173,7 +174,9 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
   });
 
   it('clears stale quota groups, and no others, with btrfs-progs that have no command for it', async () => {
-    const old: Command = { run: (program, args) => command.run(args[1] === 'clear-stale' ? 'false' : program, args) };
+    const old: Command = {
+      run: (program, args) => command.run(args[1] === 'clear-stale' ? ownProgram('false') : program, args),
+    };
     const groups = () =>
       btrfs('qgroup', 'show', '.')
         .toString()

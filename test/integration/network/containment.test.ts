@@ -9,6 +9,7 @@ import { ENDPOINTSLICES, NAMESPACES, NETWORKPOLICIES, NODES, PODS, SERVICES } fr
 import type { ServiceSpec } from '../../../src/api/types/core-v1.js';
 import { Informer } from '../../../src/client/informer.js';
 import { runOrThrow, type Command } from '../../../src/platform/host/command.js';
+import { ownProgram } from '../../../src/platform/host/programs.js';
 import { iptablesProblem } from '../../../src/installation/iptables-support.js';
 import { PolicyEnforcer } from '../../../src/node/policy/enforcer.js';
 import { createProxy } from '../../../src/node/proxy/proxy.js';
@@ -37,7 +38,7 @@ describe('faulty objects on a node', function () {
   const deps = { client, clock: systemClock, log: silentLogger, metrics: noMetrics, command, recorder };
   const nodes = new Informer(deps, NODES);
   const running: { stop(): Promise<void> }[] = [nodes];
-  const output = (program: string, ...args: string[]) => runOrThrow(lab.commandOf(1), program, args);
+  const output = (program: string, ...args: string[]) => runOrThrow(lab.commandOf(1), ownProgram(program), args);
 
   const until = waiter(90_000, { pollMs: 20, failOnError: true, describe: () => [...events].join('\n') });
 

@@ -7,6 +7,7 @@ import { silentLogger as log } from '../../../src/base/log.js';
 import { noMetrics as metrics } from '../../../src/base/metrics.js';
 import { IptablesProxier } from '../../../src/node/proxy/iptables-proxier.js';
 import { runOrThrow } from '../../../src/platform/host/command.js';
+import { ownProgram } from '../../../src/platform/host/programs.js';
 import { endpoint, servicePort, stateOf } from '../../unit/node/proxy/states.js';
 import { TwoNodes } from './lab.js';
 
@@ -36,7 +37,7 @@ for (const { ipv6, iptables, pods, services, other } of FAMILIES) {
   describe(`flows that precede the rules of ${iptables} (needs root)`, function () {
     this.timeout(60_000);
     const lab = new TwoNodes();
-    const onNode = (program: string, ...args: string[]) => runOrThrow(lab.commandOf(1), program, args);
+    const onNode = (program: string, ...args: string[]) => runOrThrow(lab.commandOf(1), ownProgram(program), args);
     const proxier = new IptablesProxier(
       { command: lab.commandOf(1), clock: systemClock, log, metrics },
       { clusterCidr: pods, masqueradeMark: 0x4000, masqueradeAll: false, localhostNodePorts: false, ipv6 },

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import type { Command } from '../../../src/platform/host/command.js';
 import { launchedCommand } from '../../../src/platform/host/launcher.js';
 import { follow, type Followed, type Following } from '../../../src/platform/host/line-monitor.js';
+import { ownProgram } from '../../../src/platform/host/programs.js';
 
 /** By the launcher, as in an agent: forking the large test process would take longer than most programs do. */
 export function inNamespace(namespace: string): Command {
@@ -73,7 +74,7 @@ export class TwoNodes {
   }
 
   node(node: number): Place {
-    return { run: (program, ...args) => this.commandOf(node).run(program, args) };
+    return { run: (program, ...args) => this.commandOf(node).run(ownProgram(program), args) };
   }
 
   /** Serves `text` over HTTP in a pod until the end. */
@@ -101,6 +102,6 @@ export class TwoNodes {
 }
 
 async function must(program: string, ...args: string[]): Promise<void> {
-  const { code, stderr } = await launchedCommand.run(program, args);
+  const { code, stderr } = await launchedCommand.run(ownProgram(program), args);
   if (code !== 0) throw new Error(`${program} ${args.join(' ')}: ${stderr}`);
 }

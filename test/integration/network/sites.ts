@@ -16,6 +16,7 @@ import { seededRandom, systemRandom } from '../../../src/base/random.js';
 import { Informer } from '../../../src/client/informer.js';
 import { runOrThrow, systemCommand, type Command } from '../../../src/platform/host/command.js';
 import { follow } from '../../../src/platform/host/line-monitor.js';
+import { ownProgram } from '../../../src/platform/host/programs.js';
 import { ADDRESSES_AND_ROUTES, KernelEvents } from '../../../src/node/network/kernel-events.js';
 import { NodeNetwork, type NetworkOptions } from '../../../src/node/network/network.js';
 import type { OpenSocket } from '../../../src/node/network/paths/probe-sockets.js';
@@ -115,7 +116,8 @@ export class Sites {
     const host = this.host(name);
     const real = inNamespace(this.namespaceOf(name));
     const command: Command = {
-      run: (program, ...rest) => real.run(lacksWireguard && program === 'wg' ? 'wg-missing' : program, ...rest),
+      run: (program, ...rest) =>
+        real.run(lacksWireguard && program === 'wg' ? ownProgram('wg-missing') : program, ...rest),
     };
     const attributes = { version: 'v2', podNetwork: options.mode ?? 'auto' };
     const mesh = this.mesh.join(name, attributes, [host.publicAddress]);

@@ -4,6 +4,7 @@ import { launchedCommand } from '../../../src/platform/host/launcher.js';
 import { backoffMs } from '../../../src/base/backoff.js';
 import { remainingMs, rfc3339, rfc3339Micro, systemClock } from '../../../src/base/clock.js';
 import { runOrThrow, systemCommand, type CommandError } from '../../../src/platform/host/command.js';
+import { ownProgram } from '../../../src/platform/host/programs.js';
 import { contains, formatCidr, formatIp, overlaps, parseCidr, parseIp, sizeOf } from '../../../src/base/ipv4.js';
 import { ServiceGroup, type Service } from '../../../src/base/lifecycle.js';
 import { errorText, silentLogger } from '../../../src/base/log.js';
@@ -143,17 +144,17 @@ for (const [how, command] of [
       assert.deepEqual(result, { code: 3, stdout: 'in', stderr: 'oops\n' });
     });
     it('throws with the program and its words when asked to', async () => {
-      assert.equal(await runOrThrow(command, 'echo', ['a b']), 'a b\n');
+      assert.equal(await runOrThrow(command, ownProgram('echo'), ['a b']), 'a b\n');
       await assert.rejects(runOrThrow(command, 'sh', ['-c', 'echo why >&2; exit 2']), (error: CommandError) => {
         assert.equal(error.code, 'ERR_COMMAND_FAILED');
         assert.equal(error.message, 'sh -c echo why >&2; exit 2 ended with 2: why');
         return true;
       });
-      await assert.rejects(command.run('no-such-program', []), { code: 'ENOENT' });
+      await assert.rejects(command.run(ownProgram('no-such-program'), []), { code: 'ENOENT' });
     });
     it('kills what takes too long, and does not mind who reads no input', async () => {
       assert.equal((await command.run('sleep', ['60'], { timeoutMs: 20 })).code, -1);
-      assert.equal((await command.run('true', [], { input: 'x'.repeat(2 ** 20) })).code, 0);
+      assert.equal((await command.run(ownProgram('true'), [], { input: 'x'.repeat(2 ** 20) })).code, 0);
     });
   });
 

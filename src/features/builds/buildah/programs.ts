@@ -5,6 +5,7 @@ import { join, normalize } from 'node:path';
 import type { Command } from '../../../platform/host/command.js';
 import { isRecentBuildah, LEAST_BUILDAH } from '../../../platform/host/program-versions.js';
 import { SYSTEM_ROOTS } from '../../../platform/host/system-roots.js';
+import { ownProgram } from '../../../platform/host/programs.js';
 
 export const SYSTEM_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
 const SYSTEM_DIRECTORIES = ['/usr', '/bin', '/sbin', '/lib', '/lib64'];
@@ -37,7 +38,8 @@ export async function findPrograms(command: Command): Promise<Programs | string>
   const buildah = await find('buildah');
   const runtime = await find('runc', 'crun');
   if (!buildah) return `it is not installed; ${BUILDAH_ADVICE}`;
-  const version = /version (\d+\.\d+)/.exec((await command.run(buildah, ['--version'])).stdout)?.[1] ?? 'unknown';
+  const version =
+    /version (\d+\.\d+)/.exec((await command.run(ownProgram(buildah), ['--version'])).stdout)?.[1] ?? 'unknown';
   if (!isRecentBuildah(version)) return `its version is ${version}; ${BUILDAH_ADVICE}`;
   if (!runtime) return 'it needs runc or crun on the PATH';
   const files = [...(await filesOf(command, buildah)), ...(await filesOf(command, runtime))];

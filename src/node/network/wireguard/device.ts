@@ -4,6 +4,7 @@
  */
 import type { IpNetwork } from '../../../base/ip-address.js';
 import { CommandError, runOrThrow, type Command } from '../../../platform/host/command.js';
+import type { Program } from '../../../platform/host/programs.js';
 import type { ObservedInterface } from '../model.js';
 import { WG_DIRECTORY, withKeyCopy } from './key-copy.js';
 import {
@@ -16,7 +17,7 @@ import {
 } from './plan.js';
 
 /** Throws for a program that was killed or timed out: taking that for a lack of WireGuard would turn encryption off. */
-async function succeeds(command: Command, program: string, ...args: string[]): Promise<boolean> {
+async function succeeds(command: Command, program: Program, ...args: string[]): Promise<boolean> {
   try {
     await runOrThrow(command, program, args);
     return true;

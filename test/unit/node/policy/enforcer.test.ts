@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { systemClock } from '../../../../src/base/clock.js';
 import { systemCommand, type Command } from '../../../../src/platform/host/command.js';
+import { ownProgram } from '../../../../src/platform/host/programs.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { noMetrics } from '../../../../src/base/metrics.js';
 import { seededRandom } from '../../../../src/base/random.js';
@@ -92,7 +93,7 @@ describe('an enforcer without nftables', () => {
     const enforcer = new PolicyEnforcer(
       {
         ...deps,
-        command: { run: (program, args) => systemCommand.run(`/nowhere/${program}`, args) },
+        command: { run: (program, args) => systemCommand.run(ownProgram(`/nowhere/${program}`), args) },
         nodes,
         sandboxes: () => Promise.resolve([]),
         isCurrent: () => true,

@@ -9,6 +9,7 @@ import * as fc from 'fast-check';
 import { systemClock } from '../../../../src/base/clock.js';
 import { systemCommand } from '../../../../src/platform/host/command.js';
 import { launchedCommand } from '../../../../src/platform/host/launcher.js';
+import { ownProgram } from '../../../../src/platform/host/programs.js';
 
 const LAUNCHER = fileURLToPath(new URL('../../../../src/platform/host/launcher.ts', import.meta.url));
 /** Runs two commands one after the other, says what they said, and waits to be killed. */
@@ -29,7 +30,7 @@ describe('programs run through a shell that stays', () => {
     assert.deepEqual(await run('echo only >&2'), { code: 0, stdout: '', stderr: 'only\n' });
     assert.deepEqual(await run(':'), { code: 0, stdout: '', stderr: '' });
     assert.deepEqual(await run('kill -9 $$'), { code: -1, stdout: '', stderr: '' });
-    await assert.rejects(launchedCommand.run('no-such-program', []), { code: 'ENOENT' });
+    await assert.rejects(launchedCommand.run(ownProgram('no-such-program'), []), { code: 'ENOENT' });
   });
 
   it('leave out the lines that are not wanted, wherever the output is cut into pieces', async () => {
@@ -59,7 +60,7 @@ describe('programs run through a shell that stays', () => {
     const words = fc.array(word, { minLength: 1, maxLength: 30, size: 'max' });
     await fc.assert(
       fc.property(words, async (given) => {
-        const result = await launchedCommand.run('printf', ['%s\\0', ...given]);
+        const result = await launchedCommand.run(ownProgram('printf'), ['%s\\0', ...given]);
         assert.deepEqual(result, { code: 0, stdout: given.map((text) => `${text}\0`).join(''), stderr: '' });
       }),
       { numRuns: 60 },
@@ -67,10 +68,10 @@ describe('programs run through a shell that stays', () => {
   });
 
   it('are refused when the shell would change their meaning', async () => {
-    await assert.rejects(launchedCommand.run('ls', ['.\0.']), { code: 'ERR_SHELL_WORD' });
-    await assert.rejects(launchedCommand.run('-a', ['x', 'true']), { code: 'ERR_SHELL_WORD' });
-    await assert.rejects(launchedCommand.run('true; true', []), { code: 'ENOENT' });
-    const { code, stdout } = await launchedCommand.run('eval', ['echo interpreted']);
+    await assert.rejects(launchedCommand.run(ownProgram('ls'), ['.\0.']), { code: 'ERR_SHELL_WORD' });
+    await assert.rejects(launchedCommand.run(ownProgram('-a'), ['x', 'true']), { code: 'ERR_SHELL_WORD' });
+    await assert.rejects(launchedCommand.run(ownProgram('true; true'), []), { code: 'ENOENT' });
+    const { code, stdout } = await launchedCommand.run(ownProgram('eval'), ['echo interpreted']);
     assert.deepEqual([code, stdout], [127, '']);
   });
 

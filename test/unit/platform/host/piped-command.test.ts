@@ -13,13 +13,14 @@ import {
   type Bytes,
   type PipedOptions,
 } from '../../../../src/platform/host/piped-command.js';
+import { ownProgram } from '../../../../src/platform/host/programs.js';
 import { eventually } from '../../../support/eventually.js';
 
 describe('a piped program', function () {
   this.timeout(60_000);
   let folder: string;
   const run = ([program = '', ...args]: string[], options: Partial<PipedOptions> = {}) =>
-    runPiped({ command: launchedCommand, scratch: join(folder, 'scratch') }, program, args, {
+    runPiped({ command: launchedCommand, scratch: join(folder, 'scratch') }, ownProgram(program), args, {
       timeoutMs: 50_000,
       signal: new AbortController().signal,
       ...options,
