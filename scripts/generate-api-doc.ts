@@ -84,7 +84,7 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'GET alerts': ['the receivers of [alerts](../operate/alerts.md), without their URLs, and the alerts that are firing'],
   'POST alerts/test': ['sends a test message to all receivers, or to the one that `receiver` names'],
   'POST projects/*': [
-    '`projects/NAMESPACE/PROJECT/CALL`. Clients read the `state` of a [project](../apps/compose-operations.md), and `submit`, `follow` or `cancel` an operation. For the [dashboard](../operate/dashboard.md#operate-a-compose-project) a peer plans `restart`, `stop`, `start`, `rollback`, `rollbackData` or `rewind` (`?to=`, `?dryRun=true`, `?after=`), or lists `versions`, and answers in JSON lines',
+    '`projects/NAMESPACE/PROJECT/CALL`. Clients read the `state` or the `history` of a [project](../apps/compose-operations.md), and `submit`, `follow` or `cancel` an operation. For the [dashboard](../operate/dashboard.md#operate-a-compose-project) a peer plans `restart`, `stop`, `start`, `rollback`, `rollbackData` or `rewind` (`?to=`, `?dryRun=true`, `?after=`), and answers in JSON lines',
     "`patch` on the namespace's `deployments`, or `list` on its `secrets` for `versions`. Each request of an operation is authorized as its user's",
   ],
   'POST project-data/*': [

@@ -1,7 +1,7 @@
 /**
  * Starts the commands that people type all day without the cost of a hundred modules. A release has them once more as
- * one script, and keeps what V8 has compiled of it for each command in `~/.cache/skein`. Unlike Node.js's compile cache,
- * that includes the functions that have run. The cache is code, so it is used only in a home that the user owns.
+ * one script, and keeps what V8 has compiled of it for each command in `~/.cache/skein`. Unlike the compile cache
+ * of Node.js, that includes the functions that have run. It is code, so it is used only in a home that the user owns.
  */
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';

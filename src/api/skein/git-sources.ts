@@ -109,7 +109,7 @@ const deploymentSchema = z.object({
   pulls: optionalFlag,
   /** The services that it has not touched. */
   left: optionalTexts,
-  /** The earlier deployments, newest first. */
+  /** The earlier commits that became no version of the project, newest first. */
   history: z.optional(z.array(z.object({ commit: text, subject: text, result: text, sinceMs: number }))),
 });
 export type GitDeployment = ValueOf<typeof deploymentSchema>;

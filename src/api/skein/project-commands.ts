@@ -2,7 +2,7 @@
 import type { PointCause } from '../storage/points.js';
 
 /** `POST /skein/v1/projects/NAMESPACE/PROJECT/COMMAND` answers with one {@link ProjectMessage} on each line. */
-export const PROJECT_COMMANDS = ['restart', 'stop', 'start', 'rollback', 'rollbackData', 'rewind', 'versions'] as const;
+export const PROJECT_COMMANDS = ['restart', 'stop', 'start', 'rollback', 'rollbackData', 'rewind'] as const;
 export type ProjectCommand = (typeof PROJECT_COMMANDS)[number];
 
 export interface ProjectRequest {
@@ -28,9 +28,11 @@ export interface VersionSummary {
   readonly outcome: (typeof VERSION_OUTCOMES)[number];
   readonly author?: string | undefined;
   readonly commit?: string | undefined;
+  /** The first line of that commit's message. */
+  readonly subject?: string | undefined;
   /** The version to which it has rolled back. */
   readonly of?: number | undefined;
-  /** The reason, and the last lines of the log. */
+  /** The reason, and the last lines of the log. Only for a user who may read the project's Secrets. */
   readonly failure?: string | undefined;
   /** No later one has stayed. */
   readonly isDeployed: boolean;
@@ -45,6 +47,7 @@ export interface PointSummary {
   readonly volumes: readonly string[];
 }
 
+/** The answer to the call `history`. */
 export interface ProjectHistory {
   /** The newest first. */
   readonly versions: readonly VersionSummary[];
@@ -56,5 +59,4 @@ export interface ProjectHistory {
 export type ProjectMessage =
   | { readonly type: 'progress' | 'warning' | 'failure'; readonly text: string }
   | { readonly type: 'plan'; readonly after: string }
-  | ({ readonly type: 'versions' } & ProjectHistory)
   | { readonly type: 'end'; readonly ok: boolean };

@@ -19,7 +19,8 @@ export type Outcome = 'Succeeded' | 'Failed' | 'Cancelled';
 
 export interface ProjectOperation {
   readonly id: string;
-  readonly command: OperationName;
+  /** Only the controller of backups begins a `restore`. Its `user` is the name of the BackupRestore. */
+  readonly command: OperationName | 'restore';
   readonly user: string;
   readonly startedAt: string;
   /** The digest of a commit's files and variables, by which a Git runner knows its own deployment. */
@@ -39,9 +40,14 @@ export interface Project extends KubeObject {
     readonly version?: number | undefined;
     /** The one that runs, or the last. */
     readonly operation?: ProjectOperation;
+    /** The id of an operation that was given up without a majority, so that its record could not say so. */
+    readonly givenUp?: string | undefined;
     readonly conditions?: readonly { readonly lastTransitionTime: string }[];
   };
 }
+
+export const operationText = ({ command, user }: ProjectOperation): string =>
+  command === 'restore' ? `the restore ${user}` : `skein ${command} by ${user}`;
 
 /** The status while the operation runs, or after it. */
 export function statusWith(
@@ -51,18 +57,28 @@ export function statusWith(
   {
     version = before?.version,
     isRemoved = false,
-  }: { version?: number | undefined; isRemoved?: boolean | undefined } = {},
+    givenUp = before?.givenUp,
+  }: { version?: number | undefined; isRemoved?: boolean | undefined; givenUp?: string | undefined } = {},
 ): NonNullable<Project['status']> {
-  const { outcome, command } = operation;
+  const { outcome } = operation;
   const phase = !outcome ? 'Busy' : outcome !== 'Succeeded' ? 'Failed' : isRemoved ? 'Removed' : 'Ready';
   const ready = { type: 'Ready', status: phase === 'Ready' ? 'True' : 'False', lastTransitionTime: time };
-  const conditions = [{ ...ready, reason: outcome ?? 'Running', message: `skein ${command} by ${operation.user}` }];
-  return { phase, version: isRemoved ? undefined : version, operation, conditions };
+  const conditions = [{ ...ready, reason: outcome ?? 'Running', message: operationText(operation) }];
+  return { phase, version: isRemoved ? undefined : version, operation, givenUp, conditions };
 }
+
+/** The status of a project that runs, and has had no operation in this cluster. */
+export function adoptedStatus(version: number | undefined, time: string): NonNullable<Project['status']> {
+  const ready = { type: 'Ready', status: 'True', reason: 'Adopted', message: 'it was found deployed' };
+  return { phase: 'Ready', version, conditions: [{ ...ready, lastTransitionTime: time }] };
+}
+
+/** The id of the operation that a BackupRestore is. */
+export const restoreId = (uid: string): string => uid.replaceAll('-', '').slice(-16).padStart(16, '0');
 
 /** `POST PROJECTS_PATH/NAMESPACE/PROJECT/CALL` with JSON. The dashboard has further calls there. */
 export const PROJECTS_PATH = '/skein/v1/projects';
-export const OPERATION_CALLS = ['state', 'submit', 'follow', 'cancel'] as const;
+export const OPERATION_CALLS = ['state', 'submit', 'follow', 'cancel', 'history'] as const;
 export type OperationCall = (typeof OPERATION_CALLS)[number];
 
 export const MAX_OPERATION_BYTES = 32 * 2 ** 20;
@@ -72,7 +88,8 @@ export interface ProjectState {
   readonly operation?: ProjectOperation | undefined;
 }
 
-export interface Submission extends Pick<ProjectOperation, 'id' | 'command' | 'inputs'> {
+export interface Submission extends Pick<ProjectOperation, 'id' | 'inputs'> {
+  readonly command: OperationName;
   /** The id of the last operation when the plan was made, or empty. After another one, the plan is refused. */
   readonly after: string;
   /** It replaces data, which needs a majority. */

@@ -1,6 +1,8 @@
 /** `skein cancel`: ends the operation that runs on a Compose project. */
 import type { Command } from 'commander';
-import { cancel, operationText } from '../../compose/deploy/operation/submit.js';
+import { operationText } from '../../api/skein/projects.js';
+import { printable } from '../../base/printable.js';
+import { cancel } from '../../compose/deploy/operation/submit.js';
 import { addProjectOptions, type ProjectFlags } from '../compose/project-flags.js';
 import { openSession } from '../compose/session.js';
 import { addConnectionOptions } from '../connection.js';
@@ -23,7 +25,9 @@ export function configure(command: Command, context: CliContext): void {
     const { session } = await openSession({ ...flags, timeout: '5m' }, context);
     const ended = await cancel(session, flags.force === true);
     context.stdout.write(
-      ended ? `${operationText(ended)} ${ENDS[ended.outcome ?? 'Cancelled']}.\n` : 'No operation is running.\n',
+      ended
+        ? `${printable(operationText(ended))} ${ENDS[ended.outcome ?? 'Cancelled']}.\n`
+        : 'No operation is running.\n',
     );
   });
 }

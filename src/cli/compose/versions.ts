@@ -1,8 +1,7 @@
 /** `skein history` without an object: the versions of a Compose project. */
-import type { VersionSummary } from '../../api/skein/project-commands.js';
+import type { ProjectHistory, VersionSummary } from '../../api/skein/project-commands.js';
 import { shortCommit } from '../../api/skein/git-sources.js';
 import { printable } from '../../base/printable.js';
-import { historyOf } from '../../compose/deploy/versions/history.js';
 import type { CliContext } from '../context.js';
 import { columns } from '../printers/columns.js';
 import { jsonText } from '../printers/documents.js';
@@ -30,7 +29,7 @@ function historyText(versions: readonly VersionSummary[]): string {
 
 export async function showVersions(flags: ProjectFlags & { readonly output?: 'json' }, context: CliContext) {
   const { session } = await openSession({ ...flags, timeout: '5m' }, context);
-  const { versions } = await historyOf(session.client);
+  const { versions } = await session.client.operation<ProjectHistory>('history');
   if (flags.output === 'json') context.stdout.write(jsonText({ versions }));
   else if (versions.length > 0) context.stdout.write(historyText(versions));
   else context.stderr.write(`No version of the project ${printable(session.client.project)} is recorded.\n`);

@@ -1,8 +1,11 @@
 /** `skein git history` and `deploy`: the earlier deployments, and the return to one of them or to a tag. */
+import { isForbidden } from '../../api/errors.js';
 import { objectName } from '../../api/skein/compose-names.js';
-import { pinText, shortCommit, TAGS, type GitStatus } from '../../api/skein/git-sources.js';
+import { pinText, shortCommit, TAGS, type GitDeployment, type GitSettings } from '../../api/skein/git-sources.js';
+import type { ProjectHistory } from '../../api/skein/project-commands.js';
 import { printable } from '../../base/printable.js';
 import { compareText } from '../../base/text-order.js';
+import { ProjectClient, unless } from '../../compose/deploy/project-client.js';
 import { isBranchName } from '../../git/repository/branches.js';
 import type { GitSource } from '../../git/source.js';
 import type { CliContext } from '../context.js';
@@ -21,6 +24,23 @@ export function namespacesNamed({ name }: GitSource, projects: readonly string[]
   throw new CliError(printable(`${name} has no project ${project}; ${known}`));
 }
 
+type Commit = NonNullable<GitDeployment['history']>[number];
+
+/** The last commit, and then the project's versions and the commits that became none, newest first. */
+async function commitsOf(source: GitSource, settings: GitSettings, last: GitDeployment, { clock }: CliContext) {
+  const { namespace, history: unversioned = [] } = last;
+  const name = settings.projects.find((one) => objectName(one.name) === namespace)?.name ?? source.name;
+  const client = new ProjectClient(source.client, clock, name, namespace);
+  const { versions = [] } = (await client.operation<ProjectHistory>('history').catch(unless(isForbidden))) ?? {};
+  const versioned = versions.flatMap(({ commit, subject = '', outcome, time, of }): Commit[] => {
+    const sinceMs = Date.parse(time);
+    const isLast = commit === last.commit && sinceMs + 1_000 > last.sinceMs;
+    if (!commit || isLast || of !== undefined) return [];
+    return [{ commit, subject, result: outcome === 'Deployed' ? outcome : 'Failed', sinceMs }];
+  });
+  return [last, ...[...versioned, ...unversioned].toSorted((a, b) => b.sinceMs - a.sinceMs)];
+}
+
 export async function history(source: GitSource, only: string | undefined, context: CliContext): Promise<void> {
   const settings = await source.settings();
   const status = await source.status();
@@ -29,9 +49,10 @@ export async function history(source: GitSource, only: string | undefined, conte
     .toSorted((a, b) => compareText(a.namespace, b.namespace));
   if (deployments.length === 0) throw new CliError(`${source.name} has not deployed ${printable(only ?? 'anything')}`);
   const departures = await departuresOf(source, settings, { ...status, deployments });
-  const rows = deployments.flatMap((deployment) => {
+  const commits = await Promise.all(deployments.map((one) => commitsOf(source, settings, one, context)));
+  const rows = deployments.flatMap((deployment, at) => {
     const departure = departures[deployment.namespace];
-    const all = [deployment, ...(deployment.history ?? [])];
+    const all = commits[at] ?? [];
     const runs = departure ? departure.state === 'RolledBack' && departure.commit : deployment.commit;
     const running = all.find(({ commit, result }) => commit === runs && result === 'Deployed');
     return all.map((one) => [
@@ -48,9 +69,9 @@ export async function history(source: GitSource, only: string | undefined, conte
 }
 
 /** Only the runner reads the repository, so a short id must be one of the history. */
-export function refOf(text: string, { deployments }: GitStatus): string {
+export function refOf(text: string, commits: readonly Pick<Commit, 'commit'>[]): string {
   if (/^[\da-f]{40}$/.test(text)) return text;
-  const known = deployments.flatMap((one) => [one, ...(one.history ?? [])]).map(({ commit }) => commit);
+  const known = commits.map(({ commit }) => commit);
   const [id, another] = new Set(known.filter((one) => text.length >= 7 && one.startsWith(text)));
   if (another) throw new UsageError(`several commits begin with ${text}`);
   if (id) return id;
@@ -77,7 +98,8 @@ export async function deploy(source: GitSource, text: string | undefined, flags:
   if (forced.length === 0) throw new CliError(`${name} has admitted no project; run skein git add ${name}`);
   const follower = new Follower(source, context);
   const earlier = await follower.print(true);
-  const ref = text && refOf(text, earlier);
+  const commits = await Promise.all(earlier.deployments.map((one) => commitsOf(source, before, one, context)));
+  const ref = text && refOf(text, commits.flat());
   const others = (before.pins ?? []).filter(({ namespace }) => !forced.includes(namespace));
   const pins = [...others, ...(ref ? forced.map((namespace) => ({ namespace, ref })) : [])];
   const request = await source.request({ pins }, { forced });

@@ -33,6 +33,9 @@ export interface Progress {
   readonly failure?: string;
 }
 
+/** For each deployed service, the digest of its recorded version; empty if it has none. */
+export type Left = Readonly<Record<string, string>>;
+
 /** The session in which the controller carries out an operation. */
 export interface OperationSession extends Session {
   readonly operation: ProjectOperation;
@@ -42,7 +45,7 @@ export interface OperationSession extends Session {
     advance(changes: Progress): Promise<void>;
     /** Names the last version that worked. */
     noteVersion(number: number): void;
-    /** Names the version that runs now by its digest, or none after a failure that is not taken back. */
-    noteLeft(digest: string | undefined): void;
+    /** Names all services that are deployed now. One without a value is as it was. */
+    noteLeft(services: Partial<Left> | undefined): void;
   };
 }

@@ -20,6 +20,7 @@ import { isWorkload, ProjectClient } from '../../compose/deploy/project-client.j
 import type { Source } from '../../compose/deploy/images/resolve.js';
 import type { Session } from '../../compose/deploy/session.js';
 import { up } from '../../compose/deploy/commands/up.js';
+import { readHistory } from '../../compose/deploy/versions/versions.js';
 import { ComposeError } from '../../compose/problems.js';
 import { translate } from '../../compose/translate/translate.js';
 import { byHash, linesOf, type Warning } from '../../compose/warnings.js';
@@ -28,7 +29,7 @@ import { withBases } from './build-plan.js';
 import { BuilderUnavailable, buildImage, isInRegistry } from './builds.js';
 import { abandon, isPending, postCommitStatus } from './commit-status.js';
 import { failureText, type Run } from './context.js';
-import { historyAfter } from './history.js';
+import { unversionedAfter } from './history.js';
 import { DeploymentLog, maskOf } from './log.js';
 import { adviceFor, checkHostPaths, checkPodSecurity, closingPorts } from './pod-security.js';
 import { filesOf, inputsOf, readAt, type Inputs, type Place, type Revision } from './projects.js';
@@ -151,6 +152,7 @@ class Attempt {
     const urls = await up({ ...session, approve }, source, {
       ...request,
       warnings,
+      subject: this.state.subject,
       resumesMs: resumes ? this.state.sinceMs : undefined,
     });
     return {
@@ -280,6 +282,10 @@ export async function deploy(run: Run, revision: Revision, target: Target): Prom
   const isRepeated = isSame && before.sync === settings.sync.number;
   const log = new DeploymentLog(clock.nowMs(), mask, (line) => run.stdout.write(`${namespace}: ${line}`));
   const { accepted, built, urls, left } = before ?? {};
+  // A namespace that refuses this fails the deployment too, which says why.
+  const versions = await readHistory(new ProjectClient(run.source.client, clock, target.name, namespace)).catch(
+    () => [],
+  );
   const state: GitDeployment = {
     namespace,
     branch,
@@ -296,7 +302,7 @@ export async function deploy(run: Run, revision: Revision, target: Target): Prom
     result: 'Deploying',
     sync: settings.sync.number,
     sinceMs: isRepeated ? before.sinceMs : clock.nowMs(),
-    history: historyAfter(before, commit),
+    history: unversionedAfter(before, commit, versions),
   };
   await new Attempt(run, target, log, state).perform(prepared, before?.commit === commit && isPending(before));
 }

@@ -1,18 +1,19 @@
-/** The earlier deployments of a project. Pure. */
+/** The commits that became no version of their project. The project's own history has the others. Pure. */
 import type { GitDeployment } from '../../api/skein/git-sources.js';
+import type { Summary } from '../../compose/deploy/versions/version-entry.js';
 
-export const MAX_HISTORY = 10;
+const MAX_COMMITS = 10;
 
-/** The history when the commit `next` follows `before`. The last success stays, however many failures follow it. */
-export function historyAfter(before: GitDeployment | undefined, next: string): NonNullable<GitDeployment['history']> {
+/** The list when the commit `next` follows `before`. */
+export function unversionedAfter(
+  before: GitDeployment | undefined,
+  next: string,
+  versions: readonly Summary[],
+): NonNullable<GitDeployment['history']> {
   if (!before) return [];
   const { commit, subject, result, sinceMs, history = [] } = before;
-  if (commit === next && result !== 'Deployed') return history;
+  const isVersion = versions.some((one) => one.commit === commit && Date.parse(one.time) + 1_000 > sinceMs);
+  if (commit === next || isVersion) return history;
   const ended = result === 'Deploying' || result === 'Waiting' ? 'Superseded' : result;
-  const all = [
-    { commit, subject, result: ended, sinceMs },
-    ...history.filter((one) => one.commit !== commit || one.result !== ended),
-  ];
-  const success = all.findIndex((one) => one.result === 'Deployed');
-  return all.filter((_, index) => index < MAX_HISTORY || index === success);
+  return [{ commit, subject, result: ended, sinceMs }, ...history].slice(0, MAX_COMMITS);
 }

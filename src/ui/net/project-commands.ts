@@ -1,8 +1,13 @@
 /** Has the peer run a command on a Compose project, as the user who signed in. */
-import { type ProjectMessage, type ProjectRequest } from '../../api/skein/project-commands.js';
+import type { ProjectHistory, ProjectMessage, ProjectRequest } from '../../api/skein/project-commands.js';
 import type { Api } from './api.js';
 import { eachLine } from './json-lines.js';
 import { PROJECTS_PATH } from '../../api/skein/projects.js';
+
+const pathOf = (...words: string[]) => [PROJECTS_PATH, ...words.map(encodeURIComponent)].join('/');
+
+export const readHistory = async (api: Api, namespace: string, project: string): Promise<ProjectHistory> =>
+  (await (await api.request(pathOf(namespace, project, 'history'), { method: 'POST' })).json()) as ProjectHistory;
 
 /** Resolves with whether the command has succeeded. Rejects if it was refused, or if its result is unknown. */
 export async function runCommand(
@@ -10,7 +15,7 @@ export async function runCommand(
   { namespace, project, command, isDryRun, to, after }: ProjectRequest,
   onMessage: (message: ProjectMessage) => void,
 ): Promise<boolean> {
-  const path = [PROJECTS_PATH, ...[namespace, project, command].map(encodeURIComponent)].join('/');
+  const path = pathOf(namespace, project, command);
   const given = { dryRun: isDryRun || undefined, to, after };
   const pairs = Object.entries(given).flatMap(([key, value]) => (value === undefined ? [] : [[key, String(value)]]));
   const query = new URLSearchParams(pairs).toString();

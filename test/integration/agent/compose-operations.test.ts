@@ -94,9 +94,11 @@ describe('the operation of a Compose project', function () {
       await post(`${rbac}/clusterroles`, { metadata: { name: 'patch' }, rules });
       await grant('patch');
       assert.match(await until(() => ask('stop')), /is forbidden.*shop:user[^]*"ok":false/);
+      await assert.rejects(ask('history'), { code: 403 });
+      await grant('view');
+      assert.match(await until(() => ask('history')), /"name":"worker","images":\["app.*"isDeployed":true/);
       await grant('edit');
-      assert.match(await until(() => ask('versions')), /"name":"worker","images":\["app.*"isDeployed":true/);
-      assert.match(await ask('stop', { query: { dryRun: true } }), /"ok":true/);
+      await until(async () => /"ok":true/.test(await ask('stop', { query: { dryRun: true } })));
       assert.notEqual(await must('ps -q --status running worker'), '');
       assert.match(await ask('stop'), /worker: stopped[^]*"ok":true/);
       assert.equal(await must('ps -q --status running'), '');

@@ -173,7 +173,7 @@ describe('the holder of a grant', function () {
   /** Every route with each of its methods, aimed at the project. */
   function routeCalls(project: Project): string[] {
     const rests: Record<string, readonly string[]> = {
-      'projects/': PROJECT_COMMANDS.map((command) => `${project}/${project}/${command}?dryRun=true`),
+      'projects/': [...PROJECT_COMMANDS, 'history'].map((command) => `${project}/${project}/${command}?dryRun=true`),
       'project-data/': Object.keys(DATA_ACTIONS).map((action) => `${project}/${action}`),
       '/v2/': ['_catalog', `${project}/web/tags/list`, `${project}/web/manifests/latest`],
       'builds/': [`${agent.name}?namespace=${project}&pod=web`],

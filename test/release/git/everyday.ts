@@ -123,7 +123,8 @@ export function everyday(cluster: Cluster): void {
       await page.getByRole('link', { name: 'Projects' }).first().click();
       await page.getByRole('link', { name: 'diary', exact: true }).first().click();
       await page.getByRole('tab', { name: 'Git' }).click();
-      assert.match(await page.getByLabel('Earlier deployments').innerText(), new RegExp(first.slice(0, 8)));
+      await page.getByRole('tab', { name: 'Versions' }).click();
+      await page.getByRole('list', { name: 'Versions' }).getByText(first.slice(0, 8)).first().waitFor();
       await page.getByRole('tab', { name: 'Variables' }).click();
       await page.getByLabel('Name', { exact: true }).fill('GREETING');
       await page.getByLabel('Value', { exact: true }).fill('grüß dich');

@@ -3,10 +3,14 @@ import assert from 'node:assert/strict';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { BACKUP_DEFINITIONS } from '../../../src/api/backups/definitions.js';
 import { BACKUPRESTORES } from '../../../src/api/backups/resources.js';
+import { isAlreadyExists } from '../../../src/api/errors.js';
 import * as kinds from '../../../src/api/resource.js';
 import { PROJECTS } from '../../../src/api/skein/projects.js';
+import { systemClock } from '../../../src/base/clock.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { restorable } from '../../../src/compose/deploy/plans/restorable.js';
+import { unless } from '../../../src/compose/deploy/project-client.js';
+import { holdProjects } from '../../../src/features/backups/controllers/projects.js';
 import { eventually } from '../../support/eventually.js';
 import type { Json } from '../compose/project.js';
 import { serviceOf, useStage, WORKLOADS } from './compose-stage.js';
@@ -213,12 +217,20 @@ describe("a project's operation", function () {
     assert.match(await must('history'), /^13 .* deployed \(rollback to 1\)/m);
   });
 
-  describe('has the rights of its user', () => {
-    const create = (resource: string, kind: string, fields: object) =>
+  async function grant(name: string, group: string, resource: string, verb: string): Promise<void> {
+    const create = (plural: string, kind: string, fields: object) =>
       stage.cluster.client.create(
-        { group: 'rbac.authorization.k8s.io', version: 'v1', resource, kind, namespaced: true },
-        { metadata: { namespace: stage.namespace, name: 'dan' }, ...fields },
+        { group: 'rbac.authorization.k8s.io', version: 'v1', resource: plural, kind, namespaced: true },
+        { metadata: { namespace: stage.namespace, name }, ...fields },
       );
+    await create('roles', 'Role', { rules: [{ apiGroups: [group], resources: [resource], verbs: [verb] }] });
+    await create('rolebindings', 'RoleBinding', {
+      roleRef: { kind: 'Role', name },
+      subjects: [{ kind: 'User', name }],
+    });
+  }
+
+  describe('has the rights of its user', () => {
     const secret = (namespace: string) => ({ apiVersion: 'v1', kind: 'Secret', metadata: { namespace, name: 'mine' } });
     async function submit(id: string, object: object): Promise<Json> {
       const plans = [{ before: [{ type: 'apply', object }], steps: [], after: [], claims: [] }];
@@ -229,13 +241,7 @@ describe("a project's operation", function () {
       await until('it ends', async () => (await call('follow', { id }, 'dan'))[0].outcome);
       return (await call('follow', { id }, 'dan'))[0];
     }
-    beforeEach(async () => {
-      await create('roles', 'Role', { rules: [{ apiGroups: ['apps'], resources: ['deployments'], verbs: ['patch'] }] });
-      await create('rolebindings', 'RoleBinding', {
-        roleRef: { kind: 'Role', name: 'dan' },
-        subjects: [{ kind: 'User', name: 'dan' }],
-      });
-    });
+    beforeEach(() => grant('dan', 'apps', 'deployments', 'patch'));
 
     it('and no others', async () => {
       const { outcome, lines } = await submit('a'.repeat(16), secret(stage.namespace));
@@ -265,20 +271,104 @@ describe("a project's operation", function () {
     });
   });
 
-  it('does not begin while a restore replaces data in its namespace', async () => {
-    const { client } = stage.cluster;
-    await deploy('api:1', 'web:1');
-    for (const one of BACKUP_DEFINITIONS) await client.create<Json>(kinds.CUSTOMRESOURCEDEFINITIONS, one);
-    const spec = { namespace: stage.namespace, target: { url: 'sftp:u@h:/p', secretName: 's' } };
-    const { value: restore } = await until('it is served', () =>
-      client.create<Json>(BACKUPRESTORES, { metadata: { name: 'r' }, spec }),
-    );
-    await client.updateStatus<Json>(BACKUPRESTORES, {
-      ...(restore as object),
-      status: { replaced: { claims: [], stopped: [] } },
+  describe('and a restore that replaces data in its namespace', () => {
+    async function restoring(): Promise<Json> {
+      const { client } = stage.cluster;
+      await deploy('api:1', 'web:1');
+      await until('it is ready', async () => (await phase()) === 'Ready');
+      for (const one of BACKUP_DEFINITIONS)
+        await client.create<Json>(kinds.CUSTOMRESOURCEDEFINITIONS, one).catch(unless(isAlreadyExists));
+      const spec = { namespace: stage.namespace, target: { url: 'sftp:u@h:/p', secretName: 's' } };
+      const { value } = await until('it is served', () =>
+        client.create<Json>(BACKUPRESTORES, { metadata: { name: stage.namespace }, spec }),
+      );
+      return client.updateStatus<Json>(BACKUPRESTORES, {
+        ...(value as object),
+        status: { replaced: { claims: [], stopped: [] } },
+      });
+    }
+    const hold = (restore: Json) => holdProjects({ client: stage.cluster.client, clock: systemClock }, restore);
+
+    it('does not begin if the restore has not found the project', async () => {
+      await restoring();
+      assert.match((await cli('stop')).err, /the restore \S+ is replacing data in this namespace\nNothing was changed/);
+      assert.deepEqual(await images(), ['api:1', 'web:1']);
     });
-    assert.match((await cli('stop')).err, /the restore r is replacing data in this namespace\nNothing was changed/);
-    assert.deepEqual(await images(), ['api:1', 'web:1']);
+
+    it('waits for the restore, which outdates what was confirmed before it', async () => {
+      const restore = await restoring();
+      const { after } = (await call('stop?dryRun=true')).find(({ type }) => type === 'plan');
+      assert.deepEqual([await hold(restore), await phase()], [undefined, 'Busy']);
+      const { length } = stage.requests;
+      const waiting = must('stop web');
+      await until('it waits', async () => stage.requests.slice(length).some((one) => one.endsWith('/follow')));
+      const confirmed = call(`stop?after=${after}`);
+      assert.deepEqual(await images(), ['api:1', 'web:1']);
+      await stage.cluster.client.updateStatus<Json>(BACKUPRESTORES, { ...restore, status: { phase: 'Completed' } });
+      assert.match(await waiting, /Waiting for the restore test-\d+,[^]*web: stopped/);
+      assert.match((await confirmed).at(-2).text, /has changed since this was confirmed/);
+      assert.deepEqual(await images(), ['api:1']);
+    });
+
+    it('ends the restore only for a user who may delete it', async () => {
+      await hold(await restoring());
+      await grant('dan', 'apps', 'deployments', 'patch');
+      const [{ operation }] = await call('state');
+      assert.match(
+        (await call('cancel', { id: operation.id }, 'dan'))[0].message,
+        /cannot delete resource "backuprestores"/,
+      );
+      assert.match(await must('cancel'), /the restore test-\d+ is cancelled/);
+      await until('it has ended', async () => (await phase()) === 'Failed');
+    });
+  });
+
+  it('shows a viewer the versions, but not the output of one that has failed', async () => {
+    await deploy('api:1', 'web:1');
+    write(version('api:2', 'slow'));
+    await cli(UP);
+    assert.equal((await call('history', {}, 'vic'))[0].code, 403);
+    await grant('vic', PROJECTS.group, PROJECTS.resource, 'list');
+    const [shown] = await call('history', {}, 'vic');
+    assert.deepEqual(
+      shown.versions.map(({ outcome, failure }: Json) => [outcome, failure]),
+      [
+        ['Undone', undefined],
+        ['Deployed', undefined],
+      ],
+    );
+    assert.match((await versions())[0].failure, /timed out/);
+  });
+
+  it('is not needed for the status of a Project that a migration has made', async () => {
+    await deploy('api:1', 'web:1');
+    await deploy('api:2', 'web:2');
+    const { client } = stage.cluster;
+    await client.delete(PROJECTS, stage.namespace, 'shop');
+    for (const name of ['empty', 'shop'])
+      await client.create(PROJECTS, { metadata: { namespace: stage.namespace, name }, spec: { name } });
+    await until('it has one', async () => (await list(PROJECTS))[1].status);
+    const [empty, { status }] = await list(PROJECTS);
+    assert.deepEqual(
+      [empty.status, status.phase, status.version, status.conditions[0].status],
+      [undefined, 'Ready', 2, 'True'],
+    );
+  });
+
+  it('restarts a service without keeping its old pod for two seconds, and leaves that setting as it was', async () => {
+    await deploy('api:1', 'web:1');
+    const settling = async () => (await list(kinds.DEPLOYMENTS)).map(({ spec }) => spec.minReadySeconds ?? 0);
+    const seen: number[][] = [];
+    stage.meanwhile = async () => seen.push(await settling());
+    await must('restart web');
+    assert.deepEqual(
+      [seen.at(-1), await settling()],
+      [
+        [2, 0],
+        [2, 2],
+      ],
+    );
+    assert.match(await must('up'), /No changes/);
   });
 
   describe('with data', () => {

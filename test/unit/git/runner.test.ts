@@ -7,7 +7,7 @@ import { parseAddress } from '../../../src/git/repository/remote.js';
 import { statusRequest } from '../../../src/git/runner/commit-status.js';
 import { runsAgain } from '../../../src/git/runner/deploy.js';
 import { DeploymentLog, maskOf, MAX_LOG_CHARACTERS } from '../../../src/git/runner/log.js';
-import { historyAfter, MAX_HISTORY } from '../../../src/git/runner/history.js';
+import { unversionedAfter } from '../../../src/git/runner/history.js';
 import { pauseMs } from '../../../src/git/runner/poll.js';
 import { withAbsences } from '../../../src/git/runner/slots.js';
 import { settingsOf, type AddFlags } from '../../../src/cli/git/settings.js';
@@ -184,13 +184,14 @@ describe('the Git runner', () => {
     assert.deepEqual([pauseAfter('Limited', 0), pauseAfter('Limited', day)], [60, 900]);
   });
 
-  it('keeps the last success in a history of bounded length', () => {
-    let last: GitDeployment = { ...FAILED, commit: 'good', result: 'Deployed' };
+  it('lists the last ten commits that became no version, each once', () => {
+    const versions = [{ commit: 'c27', time: new Date(FAILED.sinceMs).toJSON(), services: [] }];
+    let last: GitDeployment = FAILED;
     for (let index = 0; index < 30; index++)
       for (const _ of ['first try', 'second try'])
-        last = { ...FAILED, commit: `c${index}`, history: historyAfter(last, `c${index}`) };
+        last = { ...FAILED, commit: `c${index}`, history: unversionedAfter(last, `c${index}`, versions) };
     const commits = last.history?.map(({ commit }) => commit) ?? [];
-    assert.deepEqual([commits.length, commits[0], commits[1], commits.at(-1)], [MAX_HISTORY + 1, 'c28', 'c27', 'good']);
+    assert.deepEqual([commits.length, commits[0], commits[1], commits.at(-1)], [10, 'c28', 'c26', 'c18']);
   });
 
   it('has its failures listed as problems, unless it is paused or its status is malformed', () => {

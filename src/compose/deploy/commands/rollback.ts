@@ -127,7 +127,13 @@ async function planRollback(session: Session, request: RollbackRequest): Promise
     return { ...planned, version: { digest: digestOfRecord(entry), rerun } };
   }
   report.progress('Data in volumes is not rolled back.\n');
-  const change = { services: translation.services, rewritten: [], commit: entry.commit, of: originOfEntry(entry) };
+  const change = {
+    services: translation.services,
+    rewritten: [],
+    commit: entry.commit,
+    subject: entry.subject,
+    of: originOfEntry(entry),
+  };
   const done = { type: 'say', text: rolledBackText(client).trimEnd() } as const;
   return { type: 'deploy', plan: { ...plan, after: [...plan.after, done] }, observed, undo: 'always', ...change };
 }

@@ -74,6 +74,8 @@ export interface UpRequest {
   readonly isAttached?: boolean;
   /** When a runner that was interrupted began with this commit. If its deployment has failed, it is not tried again. */
   readonly resumesMs?: number | undefined;
+  /** That of the commit. */
+  readonly subject?: string;
   readonly importer?: ((session: Session) => Importer) | undefined;
   /** Names what Docker on the user's machine has in place of these new claims. */
   readonly dockerData?: (claims: readonly ClaimPlan[]) => Promise<string[]>;
@@ -238,8 +240,8 @@ export async function planDeployment(
   await check(session, plan, observed, intent, request.isDryRun);
   const recreated = plan.steps.flatMap(({ start, workload }) => (start === 'restarted' ? [workload] : []));
   report.progress(changesText(changes, observed.existing, recreated));
-  const [{ undo }, { services }, commit] = [request, translation, source.project.commit?.id];
-  const work: DeployWork = { type: 'deploy', plan, observed, undo, services, rewritten: policies, commit };
+  const [{ undo, subject }, { services }, commit] = [request, translation, source.project.commit?.id];
+  const work: DeployWork = { type: 'deploy', plan, observed, undo, services, rewritten: policies, commit, subject };
   return { whole, work };
 }
 

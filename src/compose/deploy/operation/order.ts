@@ -5,6 +5,7 @@ import type { Node } from '../../../api/types/core-v1.js';
 import { isData } from '../plans/changes.js';
 import type { Observed } from '../observation/observe.js';
 import type { Operation, Plan, Step } from '../plans/plan.js';
+import type { Left } from '../session.js';
 import type { ServicePlan } from '../../translate/translate.js';
 
 export type Deployed = Pick<
@@ -34,6 +35,7 @@ export interface DeployWork {
   /** Objects of other services that it writes. */
   readonly rewritten: readonly KubeObject[];
   readonly commit?: string | undefined;
+  readonly subject?: string | undefined;
   /** The number of the version that it returns to. */
   readonly of?: number | undefined;
 }
@@ -52,10 +54,12 @@ export interface RewindWork {
   readonly version?: { readonly digest: string; readonly rerun: readonly string[] } | undefined;
 }
 
-/** Deploys a recorded version over what a merge has left. */
+/** Deploys what one side of a partition has left over what the merge has made of it. */
 export interface MergeWork {
   readonly type: 'merge';
-  readonly digest: string;
+  readonly services: Left;
+  /** There are none. */
+  readonly removes: boolean;
 }
 
 export type Work = PlansWork | DeployWork | RewindWork | MergeWork;

@@ -2,6 +2,8 @@
  * The controller's side of an operation. Every step can be repeated, so another peer goes on from the progress that
  * was stored last. The order is a user's, and the session has only that user's rights.
  */
+import { WORKLOADS } from '../../translate/kinds.js';
+import { serviceOf } from '../plans/changes.js';
 import type { Warning } from '../../warnings.js';
 import { DeployError } from '../environment.js';
 import { execute } from './execute.js';
@@ -36,4 +38,7 @@ export async function perform(base: Omit<OperationSession, 'timeoutMs'>, order: 
   if (work.type === 'merge') return deployAfterMerge(session, work);
   for (const plan of work.plans) await execute(session, plan, work.observed);
   if (work.removes) await forgetRecords(session.client);
+  if (session.operation.command !== 'down') return;
+  const workloads = await session.client.objects(WORKLOADS);
+  session.journal.noteLeft(Object.fromEntries(workloads.map((one) => [serviceOf(one), undefined])));
 }

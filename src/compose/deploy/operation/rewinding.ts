@@ -93,7 +93,7 @@ async function startVersion(session: OperationSession, work: RewindWork, digest:
   const observed = await observe(client);
   const { plan, translation } = await planReturn(session, versionIn(entry, client.project), observed, rerun);
   const { services } = translation;
-  const change = { services, rewritten: [], of: originOfEntry(entry), commit: entry.commit };
+  const change = { services, rewritten: [], of: originOfEntry(entry), commit: entry.commit, subject: entry.subject };
   const point = { atMs: work.atMs, version: work.mark };
   // A failure is not taken back, because the later version would start on the earlier data.
   await execute(session, plan, observed, (failure) =>

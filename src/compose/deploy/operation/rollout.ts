@@ -210,7 +210,8 @@ export class Rollout {
       return;
     }
     if (!live) throw new DeployError(`${name}: ${identityOf(workload)} was deleted by somebody else`);
-    if (this.finished.has(name)) return;
+    if (service.isUnwatched) this.progress.set(name, { stage: 'done', text: '' });
+    if (this.finished.has(name) || service.isUnwatched) return;
     const progress = judge.judge(live, pods, this.session.clock.monotonicMs());
     const hookFailure = await this.hookFailure(service, pods);
     if (hookFailure) throw await this.failure(name, live, hookFailure);

@@ -1,12 +1,13 @@
 /** The client's side of an operation: it waits for its turn, plans, submits the plan, and follows it (ADR 85). */
 import { safeSuffix } from '../../../base/random.js';
 import { printable } from '../../../base/printable.js';
-import type {
-  Followed,
-  OperationName,
-  ProjectOperation,
-  ProjectState,
-  Submission,
+import {
+  operationText,
+  type Followed,
+  type OperationName,
+  type ProjectOperation,
+  type ProjectState,
+  type Submission,
 } from '../../../api/skein/projects.js';
 import type { Warning } from '../../warnings.js';
 import { DeployError, ReportedError, type Report } from '../environment.js';
@@ -41,14 +42,12 @@ export async function follow({ client, report }: Session, id: string, output = r
   }
 }
 
-export const operationText = ({ command, user }: ProjectOperation): string => printable(`skein ${command} by ${user}`);
-
 /** Resolves with the last operation, once none runs. */
 export async function untilIdle(session: Session): Promise<ProjectOperation | undefined> {
   for (;;) {
     const { operation } = await session.client.operation<ProjectState>('state');
     if (!operation || operation.outcome) return operation;
-    session.report.warning(`Waiting for ${operationText(operation)}, which skein cancel ends.\n`);
+    session.report.warning(`Waiting for ${printable(operationText(operation))}, which skein cancel ends.\n`);
     await follow(session, operation.id, SILENT);
   }
 }
@@ -95,7 +94,7 @@ export async function cancel(session: Session, force: boolean): Promise<ProjectO
   const { client, report } = session;
   const { operation } = await client.operation<ProjectState>('state');
   if (!operation || operation.outcome) return undefined;
-  report.progress(`Cancelling ${operationText(operation)}.\n`);
+  report.progress(`Cancelling ${printable(operationText(operation))}.\n`);
   await client.operation('cancel', { id: operation.id, force });
   return { ...operation, outcome: (await follow(session, operation.id)).outcome };
 }

@@ -9,6 +9,7 @@ import { objectName } from '../../translate/names.js';
 import type { ServicePlan } from '../../translate/translate.js';
 import { STEADY_SECONDS } from '../../translate/workload.js';
 import { containersOf, hasCompleted, hasFinished, serviceOf } from './changes.js';
+import { isWorkload } from '../project-client.js';
 import { restorable } from './restorable.js';
 import { keysOf, originOf } from './origins.js';
 import { EMPTY_PLAN, removal, type Operation, type Plan, type Step } from './plan.js';
@@ -71,6 +72,20 @@ export function suspension(object: KubeObject): Operation[] {
 export function resumption(object: KubeObject, replicas?: number): Operation {
   const patch = { metadata: { annotations: { [STOPPED]: null } }, spec: switchOf(object, true, replicas) };
   return { type: 'patch', object, patch };
+}
+
+/** Whether `stop` has stopped it. A merge may have left only the mark. */
+export const isOff = (one: KubeObject): boolean => isSuspended(one) && !replicasOf(one);
+
+/** The step without starting its service. */
+export function leftStopped(step: Step): Step {
+  const operations = step.operations.flatMap((one): Operation[] => {
+    if (one.type === 'patch' && isWorkload(one.object)) return [];
+    if (one.type !== 'apply' || !isWorkload(one.object) || one.object.kind === 'DaemonSet') return [one];
+    const spec = { ...(one.object.spec as object), ...switchOf(one.object, false, 0) };
+    return [{ ...one, object: { ...one.object, spec } }];
+  });
+  return { ...step, operations: [...operations, ...suspension(step.workload)] };
 }
 
 /** Pods whose containers have exited for good. Their workload replaces them when they are deleted. */

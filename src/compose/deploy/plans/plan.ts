@@ -43,6 +43,8 @@ export interface Step extends Watched {
   readonly start: 'new' | 'updated' | 'restarted';
   /** Its version has run before. As in Docker, nothing waits to see it stay up, unless it has been crashing. */
   readonly isTrusted?: boolean | undefined;
+  /** It ends with its operations. Only the controller plans such a step. */
+  readonly isUnwatched?: boolean;
   /** The client waits for its containers to exit, so the step ends when they have started and no other waits for it. */
   readonly isAttached?: boolean | undefined;
 }

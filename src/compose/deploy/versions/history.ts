@@ -1,28 +1,29 @@
 /** A project's versions and points, as `skein history` and the dashboard show them. */
 import type { ProjectHistory } from '../../../api/skein/project-commands.js';
-import { versionMark, type ClaimPoints } from '../../../api/storage/points.js';
+import { versionMark, type ClaimPoints, type NamespacePoints } from '../../../api/storage/points.js';
 import { objectName } from '../../translate/names.js';
-import type { ProjectClient } from '../project-client.js';
 import { choosePoints } from '../plans/rewind-plan.js';
 import { endOf } from './version-choice.js';
 import { hasWorked, type Entry } from './version-entry.js';
-import { readHistory } from './versions.js';
 
 function hasDataOf(history: readonly Entry[], entry: Entry, claims: readonly ClaimPoints[]): boolean {
   const moment = hasWorked(entry) ? endOf(history, entry, versionMark(entry.time)) : undefined;
   return moment !== undefined && choosePoints(claims, moment, false).refusals.length === 0;
 }
 
-export async function historyOf(client: ProjectClient): Promise<ProjectHistory> {
-  const [history, listed] = await Promise.all([readHistory(client), client.points()]);
-  const claims = (listed?.claims ?? []).filter(({ project }) => project === objectName(client.project));
+export function historyOf(
+  name: string,
+  history: readonly Entry[],
+  listed: NamespacePoints | undefined,
+): ProjectHistory {
+  const claims = (listed?.claims ?? []).filter(({ project }) => project === objectName(name));
   const points = claims.flatMap(({ claim, points: own }) => own.map((point) => ({ ...point, claim })));
   const deployed = history.find(({ outcome }) => outcome !== 'Undone');
   return {
     versions: history.map((entry) => {
-      const { number, time, outcome = 'Deployed', author, commit, of, failure, services } = entry;
+      const { number, time, outcome = 'Deployed', author, commit, subject, of, failure, services } = entry;
       const facts = { isDeployed: entry === deployed, hasData: hasDataOf(history, entry, claims) };
-      return { number, time, outcome, author, commit, of, failure, services, ...facts };
+      return { number, time, outcome, author, commit, subject, of, failure, services, ...facts };
     }),
     points: [...Map.groupBy(points, ({ atMs }) => atMs).values()].flatMap(([first, ...rest]) =>
       first ? { atMs: first.atMs, cause: first.cause, volumes: [first, ...rest].map(({ claim }) => claim) } : [],

@@ -38,8 +38,10 @@ export const objectSchema = (...kinds: string[]) =>
 export const areOfProject = (objects: readonly KubeObject[], project: string): boolean =>
   objects.every(({ metadata }) => metadata.labels?.[PROJECT_LABEL] === objectName(project));
 
+export type Records = Pick<ProjectClient, 'project' | 'secrets'>;
+
 /** The parts of all records. */
-export async function recordSecrets(client: ProjectClient): Promise<Stored<Secret>[]> {
+export async function recordSecrets(client: Records): Promise<Stored<Secret>[]> {
   const parts = await client.secrets(`${RECORD_LABEL}=${objectName(client.project)}`);
   return parts.filter(({ metadata }) => metadata.annotations?.[PROJECT_ANNOTATION] === client.project);
 }

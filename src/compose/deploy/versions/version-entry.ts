@@ -10,6 +10,7 @@ export const summarySchema = z.object({
   operation: z.string().optional(),
   author: z.string().optional(),
   commit: z.string().optional(),
+  subject: z.string().optional(),
   of: z.number().optional(),
   /** The point from just before it, and the mark of the version that ran on that data. */
   point: z.object({ atMs: z.number().min(0).max(8e15), version: z.string() }).optional(),

@@ -10,12 +10,13 @@ import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import { sameJson } from '../../../base/same-json.js';
 import { recordedImages } from '../../translate/images.js';
+import { WORKLOADS } from '../../translate/kinds.js';
 import { objectName, shortHash, VERSION_ANNOTATION } from '../../translate/names.js';
 import { identityOf } from '../../translate/translate.js';
 import { printable } from '../../../base/printable.js';
 import { containersOf, serviceOf, settingsIn, templateOf } from '../plans/changes.js';
 import { statusesOf } from '../operation/progress.js';
-import { isWorkload, type ProjectClient } from '../project-client.js';
+import type { ProjectClient } from '../project-client.js';
 import { DeployError } from '../environment.js';
 import {
   areOfProject,
@@ -26,6 +27,7 @@ import {
   recordsOf,
   secretsFor,
   type RecordKind,
+  type Records,
   type StoredRecord,
 } from './record-secrets.js';
 import { compareText } from '../../../base/text-order.js';
@@ -103,7 +105,7 @@ function historyIn(secrets: readonly Stored<Secret>[], project: string): Entry[]
 }
 
 /** The newest first. Both sides of a network partition may have used a number. */
-export const readHistory = async (client: ProjectClient): Promise<Entry[]> =>
+export const readHistory = async (client: Records): Promise<Entry[]> =>
   historyIn(await recordSecrets(client), client.project);
 
 export function versionIn(entry: Entry, project: string): Version {
@@ -136,16 +138,13 @@ function recorded(service: Deployed, pods: readonly Pod[]): RecordedService {
  * Services that this deployment left alone, such as those of other profiles, keep their earlier record, except for the
  * `rewritten` objects.
  */
-async function versionOf(
-  client: ProjectClient,
-  deployed: readonly Deployed[],
+function versionOf(
+  { services: deployed, rewritten }: Change,
   last: Version | undefined,
-  rewritten: readonly KubeObject[],
+  workloads: readonly Stored[],
+  pods: readonly Pod[],
 ) {
-  const [objects, pods] = await Promise.all([client.running(), client.pods()]);
-  const left = objects.filter(
-    (one) => isWorkload(one) && !deployed.some(({ workload }) => serviceOf(workload) === serviceOf(one)),
-  );
+  const left = workloads.filter((one) => !deployed.some(({ workload }) => serviceOf(workload) === serviceOf(one)));
   const kept = (last?.services ?? [])
     .filter(({ workload }) => left.some((one) => isSameTemplate(one, workload)))
     .map((service) => {
@@ -214,7 +213,7 @@ function keptOf(history: readonly Entry[], summary: Summary): Entry[] {
   return [...successes, ...others.slice(0, KEPT_VERSIONS - 1 - successes.length)];
 }
 
-export type Change = Pick<DeployWork, 'services' | 'rewritten' | 'commit' | 'of'>;
+export type Change = Pick<DeployWork, 'services' | 'rewritten' | 'commit' | 'subject' | 'of'>;
 
 interface End extends Required<Pick<Summary, 'outcome'>> {
   readonly point?: Summary['point'] | null;
@@ -227,18 +226,31 @@ interface End extends Required<Pick<Summary, 'outcome'>> {
 export async function recordVersion(session: OperationSession, change: Change, end: End): Promise<void> {
   const { client, clock, report, operation, journal } = session;
   try {
-    if (end.outcome !== 'Undone') journal.noteLeft(undefined);
-    const secrets = await recordSecrets(client);
+    const [secrets, workloads, pods] = await Promise.all([
+      recordSecrets(client),
+      client.objects(WORKLOADS),
+      client.pods(),
+    ]);
     const history = historyIn(secrets, client.project);
     const good = history.find(hasWorked);
-    if (good) journal.noteVersion(good.number);
-    const own = history.find((one) => one.operation === operation.id);
-    if (own) return hasWorked(own) ? journal.noteLeft(digestOfRecord(own)) : undefined;
     const last = good && decoded(good, client.project);
-    const version = await versionOf(client, change.services, last, change.rewritten);
+    const version = versionOf(change, last, workloads, pods);
+    /** A failure may not have reached all services. */
+    function note(record: Parameters<typeof digestOfRecord>[0], number: number): void {
+      const isReached = ({ workload }: Deployed) => workloads.some((one) => isSameTemplate(one, workload));
+      const reached = (hasWorked(end) ? version.services : change.services.filter(isReached)).map((one) =>
+        serviceOf(one.workload),
+      );
+      const digest = digestOfRecord(record);
+      const left = workloads.map(serviceOf).map((name) => [name, reached.includes(name) ? digest : undefined] as const);
+      if (end.outcome !== 'Undone') journal.noteLeft(Object.fromEntries(left));
+      if (hasWorked(end) || good) journal.noteVersion(hasWorked(end) || !good ? number : good.number);
+    }
+    const own = history.find((one) => one.operation === operation.id);
+    if (own) return note(own, own.number);
     const isRunning = history.find(({ outcome }) => outcome !== 'Undone') === good;
     if (hasWorked(end) && !end.isNew && isRunning && last && isSameVersion(version, last))
-      return journal.noteLeft(digestOfRecord(good));
+      return note(good, good.number);
     // A version's time marks its points, so no two may have the same.
     const time = rfc3339(
       Math.max(clock.nowMs(), ...history.slice(0, 1).map((one) => (Date.parse(one.time) || 0) + 1000)),
@@ -249,20 +261,18 @@ export async function recordVersion(session: OperationSession, change: Change, e
       operation: operation.id,
       author: operation.user,
       commit: change.commit,
+      subject: change.subject,
       of: change.of,
       point: end.point ?? undefined,
       failure: end.failure?.slice(0, MAX_FAILURE_CHARS),
       services: imagesOf(version.services),
     };
     const number = (history[0]?.number ?? 0) + 1;
-    const parts = await write(session, number, { ...version, time }, summary);
-    if (hasWorked(summary)) {
-      journal.noteVersion(number);
-      journal.noteLeft(digestOfRecord({ parts }));
-    }
+    note({ parts: await write(session, number, { ...version, time }, summary) }, number);
     const kept = new Set(keptOf(history, summary).flatMap(({ parts }) => parts));
     for (const secret of secrets) if (!kept.has(secret)) await client.discard(secret);
   } catch (error) {
+    if (end.outcome !== 'Undone') journal.noteLeft(undefined);
     report.warning(`Warning: this version could not be recorded for skein rollback: ${printable(errorText(error))}\n`);
   }
 }

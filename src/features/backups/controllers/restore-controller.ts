@@ -38,11 +38,11 @@ import { holdsVolumes, planRestoredClaim } from './claim-plan.js';
 import { advancePaths, type Failures } from './cluster-paths.js';
 import { objectController, type BackupControllerDeps } from './object-controller.js';
 import { find, gapsIn, ObjectRestore } from './object-restore.js';
+import { holdProjects } from './projects.js';
 import { planReplacement } from './replacement-plan.js';
 import { Replacement } from './replacement.js';
 import { setFinalizer, writeStatus } from './status.js';
 import { isStagedVolume, Successors } from './successors.js';
-import { PROJECTS } from '../../../api/skein/projects.js';
 
 const LOOK_MS = 1_000;
 const RETRY_MS = 20_000;
@@ -94,8 +94,10 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
     try {
       const replaced =
         phase === 'RestoringObjects' && !restore.status?.objectsSince && replacementOf(deps, restore, signal);
-      const isAboutToReplace = phase === undefined ? replaces(restore) : replaced && replaced.canTurnBack;
-      const message = isAboutToReplace && (await operationIn(deps.client, restore.spec.namespace ?? ''));
+      const isReplacing = phase === undefined ? replaces(restore) : restore.status?.replaced !== undefined;
+      const busy = isReplacing && (await holdProjects(deps, restore));
+      // From the swap on, the workloads have no data until the restore ends.
+      const message = (phase === undefined || (replaced && replaced.canTurnBack)) && busy;
       if (message) return await update(deps, restore, { message }).then(() => ({ requeueAfterMs: LOOK_MS }));
       if (phase === undefined) await choose(deps, restore, signal);
       else if (replaced) await replace(deps, restore, replaced, signal);
@@ -126,15 +128,6 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
 }
 
 const replaces = ({ metadata }: BackupRestore) => metadata.annotations?.[BACKUP_ANNOTATION.replace] === 'true';
-
-/** Says what the restore waits for. A project's operation would start what the restore stops, or rewind its volumes. */
-async function operationIn(client: BackupControllerDeps['client'], namespace: string): Promise<string | undefined> {
-  const projects = await client.list(PROJECTS, { namespace }).catch((error: unknown) => {
-    if (!isNotFound(error)) throw error;
-  });
-  const busy = projects?.items.find(({ status }) => status?.phase === 'Busy');
-  return busy && `waiting for skein ${busy.status?.operation?.command} of the project ${busy.metadata.name}`;
-}
 
 async function choose(deps: BackupControllerDeps, restore: Stored<BackupRestore>, signal: AbortSignal): Promise<void> {
   const { client, actions } = deps;

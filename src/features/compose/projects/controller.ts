@@ -5,6 +5,7 @@ import { rfc3339 } from '../../../base/rfc3339.js';
 import { keyOf, type Stored } from '../../../api/object.js';
 import { SECRETS } from '../../../api/resource.js';
 import { PROJECTS, statusWith, type Project, type ProjectOperation } from '../../../api/skein/projects.js';
+import type { Secret } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import { Informer } from '../../../client/informer.js';
 import { DeployError } from '../../../compose/deploy/environment.js';
@@ -12,16 +13,19 @@ import type { Order } from '../../../compose/deploy/operation/order.js';
 import type { ControllerEnvironment } from '../../../control/controllers/deps.js';
 import { listening } from '../../../control/controllers/listening.js';
 import { MAJORITY_RETRY_MS } from '../../../control/controllers/majority.js';
-import { lastAmong, versionAfterMerge } from './last-deployment.js';
+import { lastAmong, leftAfterMerge, unfinishedAmong } from './merging.js';
 import type { ConnectAs } from './own-api.js';
 import {
-  DEPLOYMENT_LABEL,
   OPERATION_LABEL,
-  readDeployments,
-  readRecord,
+  operationOf,
+  PLACE_LABEL,
+  readRecords,
   RECORD_NAMESPACE,
+  recordIn,
+  storedIn,
   unlessMissing,
   type OperationRecord,
+  type StoredRecord,
 } from './operation-record.js';
 import type { Run } from './operation-run.js';
 
@@ -30,6 +34,9 @@ type Deps = ControllerEnvironment & { readonly connectAs: ConnectAs };
 export const MAX_OPERATIONS = 32;
 /** A client that has lost its connection can still read the end of its operation for this long. */
 export const KEPT_MS = 2 * 60_000;
+/** The record of a removal outlives its Project, because the other side of a partition may deploy that meanwhile. */
+const REMOVAL_MS = 30 * 24 * 3_600_000;
+const RESTORE_MS = 1_000;
 const MERGE_MS = 10 * 60_000;
 const SWEEP = 'records';
 
@@ -46,13 +53,14 @@ class Operations {
   notice(key: string): void {
     const run = this.runs.get(key);
     if (!run) return;
-    const { namespace = '', name, uid } = run.project.metadata;
+    const { namespace = '', name, uid, resourceVersion } = run.project.metadata;
     const project = this.projects.get(namespace, name);
     const { id, cancel } = project?.status?.operation ?? {};
     const isCancelled = cancel !== undefined && id === run.operation.id;
     if (isCancelled) run.cancel.abort(new DeployError(`the operation was cancelled by ${cancel.user}`));
     const lacksMajority = run.stored.record.needsMajority && !this.deps.majority.held();
-    if (project?.metadata.uid !== uid || lacksMajority || (isCancelled && cancel.force))
+    const isOverridden = id !== run.operation.id && Number(project?.metadata.resourceVersion) > Number(resourceVersion);
+    if (project?.metadata.uid !== uid || isOverridden || lacksMajority || (isCancelled && cancel.force))
       run.end.abort(new Error('the operation cannot go on here'));
   }
 
@@ -60,59 +68,88 @@ class Operations {
     const { client, majority } = this.deps;
     const [namespace = '', name = ''] = key.split('/');
     const project = await client.get(PROJECTS, namespace, name).catch(unlessMissing);
-    const operation = project?.status?.operation;
-    if (!project || !operation) return undefined;
-    if (operation.outcome) return this.afterMerge(project, operation.id);
-    const stored = await readRecord(client, project, operation.id);
-    if (!stored || stored.record.outcome)
-      return this.finish(project, operation, stored?.record ?? { outcome: 'Failed' });
-    if (stored.record.needsMajority && !majority.held()) {
-      if (operation.cancel?.force) return this.finish(project, operation, { outcome: 'Cancelled' });
-      return { requeueAfterMs: MAJORITY_RETRY_MS };
+    const records = await readRecords(client, key);
+    if (!project) return this.afterMerge(key, records, undefined);
+    const { current, overtaken } = unfinishedAmong(project, records, majority.held());
+    const operation = project.status?.operation;
+    for (const one of overtaken) {
+      const isGivenUp = one.record.operation.id === project.status?.givenUp;
+      const why = isGivenUp
+        ? 'the operation was given up'
+        : 'an operation from across a network partition has come first';
+      await (await import('./operation-run.js')).abandon(this.deps, one, isGivenUp ? 'Cancelled' : 'Failed', why);
+    }
+    if (overtaken.length > 0) return { requeueAfterMs: 0 };
+    if (current && (current.record.operation.id !== operation?.id || operation.outcome))
+      return this.write(project, current.record.operation);
+    if (current && operation) return this.run(key, { project, operation, stored: current }, signal);
+    if (!project.status) await (await import('./adoption.js')).adopt(this.deps, project);
+    if (!operation || operation.outcome) return this.afterMerge(key, records, project);
+    const ended = await operationOf(client, project);
+    const record = records.find(
+      (one) => one.record.operation.id === operation.id && one.record.project === project.metadata.uid,
+    )?.record;
+    return ended?.outcome ? this.write(project, ended, record) : { requeueAfterMs: RESTORE_MS };
+  }
+
+  private async run(key: string, begun: Pick<Run, 'project' | 'operation' | 'stored'>, signal: AbortSignal) {
+    const { project, operation, stored } = begun;
+    if (stored.record.needsMajority && !this.deps.majority.held()) {
+      if (!operation.cancel?.force) return { requeueAfterMs: MAJORITY_RETRY_MS };
+      return this.write(project, { ...operation, outcome: 'Cancelled' }, { givenUp: operation.id });
     }
     const { abandon, runOperation } = await import('./operation-run.js');
+    if (operation.cancel?.force) {
+      const why = `the operation was given up by ${operation.cancel.user}`;
+      return this.finish(project, await abandon(this.deps, stored, 'Cancelled', why));
+    }
     const [end, cancel] = [new AbortController(), new AbortController()];
-    const run = { project, operation, stored, end, cancel, cancelled: cancel.signal };
-    if (operation.cancel?.force) return this.finish(project, operation, await abandon(this.deps, run));
+    const run = { ...begun, end, cancel, cancelled: cancel.signal };
     const stop = () => end.abort(signal.reason);
     signal.addEventListener('abort', stop);
     this.runs.set(key, run);
     try {
       signal.throwIfAborted();
       this.notice(key);
-      return await this.finish(project, operation, await runOperation(this.deps, run));
+      return await this.finish(project, await runOperation(this.deps, run));
     } finally {
       signal.removeEventListener('abort', stop);
       this.runs.delete(key);
     }
   }
 
-  /** Submits the version that has won, with the rights of the user who deployed it. */
-  private async afterMerge(project: Stored<Project>, after: string): Promise<undefined> {
+  /** Submits what has won, with the rights of the user who left it so. */
+  private async afterMerge(key: string, records: readonly StoredRecord[], project: Project | undefined) {
     const { client, clock, random, majority } = this.deps;
-    const left = majority.held() && versionAfterMerge(await readDeployments(client, project));
+    const left = majority.held() && leftAfterMerge(records);
     if (!left) return undefined;
     const { submit } = await import('./operation-calls.js');
-    const { namespace = '' } = project.metadata;
-    const caller = { client, clock, hasMajority: () => true, namespace, project: project.spec.name, user: left.user };
-    const order: Order = { work: { type: 'merge', digest: left.digest }, timeoutMs: MERGE_MS, warnings: 'recorded' };
-    await submit(caller, { id: safeSuffix(random, 16), command: 'rollback', after, replacesData: false, order });
+    const [namespace = ''] = key.split('/');
+    const name = project?.spec.name ?? records[0]?.record.name ?? '';
+    const { services, user } = left;
+    const caller = { client, clock, hasMajority: () => true, namespace, project: name, user };
+    const removes = Object.keys(services).length === 0;
+    const order: Order = { work: { type: 'merge', services, removes }, timeoutMs: MERGE_MS, warnings: 'recorded' };
+    const [id, after] = [safeSuffix(random, 16), project?.status?.operation?.id ?? ''];
+    const submission = { id, command: removes ? 'down' : 'rollback', after, replacesData: false, order };
+    if (await submit(caller, submission).catch(unlessMissing)) return undefined;
+    // The namespace is gone, and a later one of its name has nothing to do with these.
+    for (const { secret } of records)
+      await client.delete(SECRETS, RECORD_NAMESPACE, secret.metadata.name).catch(unlessMissing);
     return undefined;
   }
 
-  private async finish({ metadata }: Stored<Project>, { id }: ProjectOperation, record: Partial<OperationRecord>) {
-    const { client, clock } = this.deps;
-    const project = await client.get(PROJECTS, metadata.namespace ?? '', metadata.name).catch(unlessMissing);
-    const operation = project?.status?.operation;
-    if (!project || operation?.id !== id) return undefined;
-    const status = statusWith(
-      project.status,
-      { ...operation, outcome: record.outcome },
-      rfc3339(clock.nowMs()),
-      record,
-    );
-    await client.updateStatus(PROJECTS, { ...project, status });
+  private async write(project: Stored<Project>, operation: ProjectOperation, end?: Parameters<typeof statusWith>[3]) {
+    const status = statusWith(project.status, operation, rfc3339(this.deps.clock.nowMs()), end);
+    await this.deps.client.updateStatus(PROJECTS, { ...project, status });
     return undefined;
+  }
+
+  private async finish({ metadata }: Stored<Project>, record: OperationRecord) {
+    const project = await this.deps.client.get(PROJECTS, metadata.namespace ?? '', metadata.name).catch(unlessMissing);
+    const operation = project?.status?.operation;
+    if (!project || operation?.id !== record.operation.id) return undefined;
+    return this.write(project, { ...operation, outcome: record.outcome }, record);
   }
 
   /** Deletes the records of operations that are long over or were never accepted, and then removed projects. */
@@ -124,21 +161,27 @@ class Operations {
       labelSelector: OPERATION_LABEL,
     });
     const { items: projects } = await client.list(PROJECTS);
-    const isRecent = (time: unknown) => clock.nowMs() - Date.parse(String(time)) < KEPT_MS;
+    const isRecent = (time: unknown, ms = KEPT_MS) => clock.nowMs() - Date.parse(String(time)) < ms;
     const isNeeded = ({ status }: Project) =>
       status?.phase === 'Busy' || isRecent(status?.conditions?.[0]?.lastTransitionTime);
     const needed = [
       ...projects.filter(isNeeded).map(({ status }) => status?.operation),
       ...this.runs.values().map((run) => run.operation),
     ];
-    const ids = new Set(needed.map((operation) => operation?.id));
-    const deployments = Map.groupBy(secrets, ({ metadata }) => metadata.labels?.[DEPLOYMENT_LABEL]);
+    const records = secrets.filter(({ metadata }) => metadata.labels?.[PLACE_LABEL]).map(storedIn);
+    const places = Map.groupBy(records, ({ record }) => record.place);
+    const unfinished = projects.map((one) => unfinishedAmong(one, places.get(keyOf(one)) ?? [], true).current);
+    const ids = new Set([...needed, ...unfinished.map((one) => one?.record.operation)].flatMap((one) => one?.id ?? []));
+    const keys = new Set(projects.map(keyOf));
     const lasting = new Set(
-      projects.flatMap(({ metadata }) => lastAmong(deployments.get(metadata.uid) ?? []).map(({ secret }) => secret)),
+      [...places.values()]
+        .flatMap(lastAmong)
+        .filter(({ record }) => keys.has(record.place) || isRecent(record.operation.startedAt, REMOVAL_MS))
+        .map(({ secret }) => secret),
     );
     const passing = secrets.filter((one) => !lasting.has(one));
     const old = passing.filter(
-      ({ metadata }) => !ids.has(metadata.labels?.[OPERATION_LABEL]) && !isRecent(metadata.creationTimestamp),
+      ({ metadata }) => !ids.has(metadata.labels?.[OPERATION_LABEL] ?? '') && !isRecent(metadata.creationTimestamp),
     );
     for (const { metadata } of old) await client.delete(SECRETS, RECORD_NAMESPACE, metadata.name).catch(unlessMissing);
     for (const { metadata } of projects.filter((one) => one.status?.phase === 'Removed' && !isNeeded(one))) {
@@ -151,7 +194,7 @@ class Operations {
 
 export function projectsController(deps: Deps): Service {
   const projects = new Informer(deps, PROJECTS);
-  const deployments = new Informer(deps, SECRETS, { namespace: RECORD_NAMESPACE, labelSelector: DEPLOYMENT_LABEL });
+  const records = new Informer(deps, SECRETS, { namespace: RECORD_NAMESPACE, labelSelector: PLACE_LABEL });
   const operations = new Operations(deps, projects);
   const controller = new Controller(deps, {
     name: 'projects',
@@ -166,17 +209,14 @@ export function projectsController(deps: Deps): Service {
   }
   projects.addHandler({ onUpsert: wake, onDelete: wake });
   // A merge may bring a record and leave the Project as it is.
-  deployments.addHandler({
-    onUpsert({ metadata }, before) {
-      const uid = metadata.labels?.[DEPLOYMENT_LABEL];
-      if (!before)
-        projects
-          .list()
-          .filter((one) => one.metadata.uid === uid)
-          .forEach(wake);
-    },
-  });
+  const look = (secret: Secret) => controller.queue.add(recordIn(secret).place);
+  records.addHandler({ onUpsert: look });
   controller.queue.addAfter(SWEEP, KEPT_MS);
-  const watched = listening(controller, () => deps.majority.onChange(() => projects.list().forEach(wake)));
-  return new ServiceGroup('projects', [projects, deployments, watched], deps.log);
+  const watched = listening(controller, () =>
+    deps.majority.onChange(() => {
+      projects.list().forEach(wake);
+      records.list().forEach(look);
+    }),
+  );
+  return new ServiceGroup('projects', [projects, records, watched], deps.log);
 }

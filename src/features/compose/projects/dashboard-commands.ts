@@ -3,7 +3,6 @@ import { errorText } from '../../../base/log.js';
 import { ApiError, badRequest } from '../../../api/errors.js';
 import type { ProjectCommand, ProjectMessage } from '../../../api/skein/project-commands.js';
 import { ReportedError, type Report } from '../../../compose/deploy/environment.js';
-import { historyOf } from '../../../compose/deploy/versions/history.js';
 import { restart, start, stop } from '../../../compose/deploy/commands/lifecycle.js';
 import { untilIdle } from '../../../compose/deploy/operation/submit.js';
 import { ProjectClient } from '../../../compose/deploy/project-client.js';
@@ -30,7 +29,6 @@ async function carryOut(
   query: URLSearchParams,
   send: (one: ProjectMessage) => void,
 ) {
-  if (command === 'versions') return send({ type: 'versions', ...(await historyOf(session.client)) });
   const options = query.has('dryRun') ? { dryRun: true as const } : {};
   if (options.dryRun) send({ type: 'plan', after: (await untilIdle(session))?.id ?? '' });
   const to = query.has('to') ? Number(query.get('to')) : undefined;

@@ -3,12 +3,13 @@ import type { Clock } from '../../../base/clock.js';
 import { ServiceGroup, type Service } from '../../../base/lifecycle.js';
 import type { Random } from '../../../base/random.js';
 import { notFoundPath } from '../../../api/errors.js';
-import { CUSTOMRESOURCEDEFINITIONS, DEPLOYMENTS, SECRETS } from '../../../api/resource.js';
+import { CUSTOMRESOURCEDEFINITIONS, DEPLOYMENTS, SECRETS, type ResourceRef } from '../../../api/resource.js';
 import { PROJECT_COMMANDS } from '../../../api/skein/project-commands.js';
 import {
   MAX_OPERATION_BYTES,
   OPERATION_CALLS,
   PROJECT_DEFINITION,
+  PROJECTS,
   PROJECTS_PATH,
 } from '../../../api/skein/projects.js';
 import { dns1123Label } from '../../../api/names.js';
@@ -39,23 +40,28 @@ function placeOf({ pathname }: URL) {
   return isValid && (call ?? command) ? { namespace, project, call, command } : undefined;
 }
 
+const targetIn = (namespace: string, verb: Target['verb'], { group, version, resource }: ResourceRef): Target => ({
+  verb,
+  path: { group, version, resource, namespace, name: '', subresource: '', rest: '' },
+});
+
 /** This only decides who may ask. Each request of an operation is authorized by itself. */
 function targetOf(url: URL): Target | undefined {
-  const { namespace, command } = placeOf(url) ?? {};
+  const { namespace, call } = placeOf(url) ?? {};
   if (namespace === undefined) return undefined;
-  const [verb, { group, version, resource }] =
-    command === 'versions' ? (['list', SECRETS] as const) : (['patch', DEPLOYMENTS] as const);
-  return { verb, path: { group, version, resource, namespace, name: '', subresource: '', rest: '' } };
+  return call === 'history' ? targetIn(namespace, 'list', PROJECTS) : targetIn(namespace, 'patch', DEPLOYMENTS);
 }
 
 export function projectRoutes(deps: ProjectsDeps): Route[] {
   async function serve(asked: RouteCall): Promise<void> {
-    const { request, response, url, body, user } = asked;
+    const { request, response, url, body, user, isAllowed } = asked;
     const place = placeOf(url);
     if (!place || !user) throw notFoundPath();
     const { call, command, ...where } = place;
-    const caller = { ...deps, ...where, user };
+    const caller = { ...deps, ...where, user, mayReadSecrets: isAllowed(targetIn(where.namespace, 'list', SECRETS)) };
     if (command) return (await import('./dashboard-commands.js')).serveCommand(caller, command, asked);
+    if (call === 'history')
+      return sendJson(request, response, 200, await (await import('./history-call.js')).history(caller));
     const { answer } = await import('./operation-calls.js');
     if (call) await sendJson(request, response, 200, await answer(caller, call, body));
   }

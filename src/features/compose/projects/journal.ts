@@ -8,7 +8,7 @@ import { SECRETS } from '../../../api/resource.js';
 import type { OutputLine } from '../../../api/skein/projects.js';
 import type { Client } from '../../../client/client.js';
 import type { Report } from '../../../compose/deploy/environment.js';
-import type { Progress } from '../../../compose/deploy/session.js';
+import type { Left, Progress } from '../../../compose/deploy/session.js';
 import { recordSecret, type OperationRecord, type StoredRecord } from './operation-record.js';
 
 /** Lines are gathered for this long. */
@@ -27,7 +27,6 @@ export class Journal {
 
   constructor(
     private readonly deps: { readonly client: Client; readonly clock: Clock },
-    private readonly id: string,
     { record, secret }: StoredRecord,
     /** Is aborted when a write fails, and stops all further ones. */
     private readonly run: AbortController,
@@ -58,8 +57,12 @@ export class Journal {
     this.record = { ...this.record, version };
   }
 
-  noteLeft(digest: string | undefined): void {
-    this.record = { ...this.record, left: digest === undefined ? undefined : { digest, user: this.record.user } };
+  noteLeft(now: Partial<Left> | undefined): void {
+    const { left, user } = this.record;
+    const pairs = Object.entries(now ?? {}).map(
+      ([name, digest]) => [name, digest ?? left?.services[name] ?? ''] as const,
+    );
+    this.record = { ...this.record, left: now && { services: Object.fromEntries(pairs), user } };
   }
 
   async confirm(): Promise<void> {
@@ -78,7 +81,7 @@ export class Journal {
     const { client, clock } = this.deps;
     const { resourceVersion } = this;
     this.run.signal.throwIfAborted();
-    const [secret, beganMs] = [recordSecret(this.id, this.record), clock.monotonicMs()];
+    const [secret, beganMs] = [recordSecret(this.record), clock.monotonicMs()];
     try {
       const saved = await client.update(SECRETS, { ...secret, metadata: { ...secret.metadata, resourceVersion } });
       [this.resourceVersion, this.savedMs] = [saved.metadata.resourceVersion, beganMs];

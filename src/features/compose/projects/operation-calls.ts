@@ -4,8 +4,9 @@ import { isRecord } from '../../../base/is-record.js';
 import { poll } from '../../../base/poll.js';
 import { rfc3339 } from '../../../base/rfc3339.js';
 import { sameJson } from '../../../base/same-json.js';
+import { BACKUPRESTORES } from '../../../api/backups/resources.js';
 import { ApiError, badRequest, isAlreadyExists, isConflict, isNotFound } from '../../../api/errors.js';
-import type { Stored } from '../../../api/object.js';
+import { keyOf, type Stored } from '../../../api/object.js';
 import { interruptedRewindOf } from '../../../api/previous-release.js';
 import { CONFIGMAPS, CUSTOMRESOURCEDEFINITIONS, NAMESPACES, SECRETS } from '../../../api/resource.js';
 import {
@@ -16,6 +17,7 @@ import {
   type Followed,
   type OperationCall,
   type Project,
+  type ProjectOperation,
   type ProjectState,
   type Submission,
 } from '../../../api/skein/projects.js';
@@ -29,10 +31,11 @@ import {
   readRecord,
   RECORD_NAMESPACE,
   recordSecret,
+  restoreOf,
   unlessMissing,
   type StoredRecord,
 } from './operation-record.js';
-import { impersonating } from './own-api.js';
+import { impersonating, type ConnectAs } from './own-api.js';
 
 export interface Caller {
   readonly client: Client;
@@ -44,6 +47,11 @@ export interface Caller {
   readonly user: UserInfo;
 }
 
+export interface RoutedCaller extends Caller {
+  readonly connectAs: ConnectAs;
+  readonly mayReadSecrets: boolean;
+}
+
 type Body = Readonly<Record<string, unknown>>;
 
 export const MAX_OPERATIONS_PER_NAMESPACE = 4;
@@ -52,8 +60,9 @@ const FOLLOW_MS = 10_000;
 /** How long a new definition may take to be served, and a write may keep losing to others. */
 const SETTLE_MS = 10_000;
 const RETRY_MS = 25;
+const RESTORE_MS = 500;
 
-const find = ({ client, namespace, project }: Caller) =>
+export const find = ({ client, namespace, project }: Caller) =>
   client.get(PROJECTS, namespace, objectName(project)).catch(unlessMissing);
 
 function idIn({ id }: Body): string {
@@ -116,16 +125,24 @@ export async function submit(caller: Caller, body: Body): Promise<{ isAccepted: 
     const last = await operationOf(client, project);
     if (last?.id === id || (await readRecord(client, project, id))?.record.runs) return { isAccepted: true };
     if ((last?.id ?? '') !== after || (last && !last.outcome)) return { isAccepted: false };
+    const operation = { id, command, inputs, user: user.name, startedAt: rfc3339(clock.nowMs()) };
     if (!isStored) {
       await checkRoom(caller, body as unknown as Submission);
-      const parts = await orderSecrets(id, order);
+      const parts = orderSecrets(id, order);
       const needsMajority = replacesData || caller.hasMajority();
-      const start = { runs: 0, progress: {}, dropped: 0, log: [] };
+      const start = {
+        place: keyOf(project),
+        name: project.spec.name,
+        operation,
+        runs: 0,
+        progress: {},
+        dropped: 0,
+        log: [],
+      };
       const record = { project: project.metadata.uid, user, needsMajority, parts: parts.length, ...start };
-      await storeRecord(caller, project, id, [recordSecret(id, record), ...parts]);
+      await storeRecord(caller, project, id, [recordSecret(record), ...parts]);
       isStored = true;
     }
-    const operation = { id, command, inputs, user: user.name, startedAt: rfc3339(clock.nowMs()) };
     try {
       await client.updateStatus(PROJECTS, {
         ...project,
@@ -170,7 +187,15 @@ async function follow(caller: Caller, body: Body, since?: string): Promise<Follo
   const project = await find(caller);
   const stored = project && (await readRecord(caller.client, project, id));
   const operation = project?.status?.operation?.id === id ? project.status.operation : undefined;
-  if (!stored) {
+  if (operation?.command === 'restore') {
+    const outcome = await poll(caller.clock, RESTORE_MS, FOLLOW_MS, async (isLate) => {
+      const now = (await state(caller)).operation;
+      return now?.id !== id ? 'Failed' : (now.outcome ?? (isLate() ? null : undefined));
+    });
+    return { lines: [], next: from, outcome: outcome ?? undefined };
+  }
+  // Only a merge takes the Project from an operation that has not begun, and then it never does.
+  if (!stored || (!operation && stored.record.runs === 0 && !stored.record.outcome)) {
     const lines = operation?.outcome
       ? []
       : [{ type: 'failure', text: 'the end of the operation is not known' } as const];
@@ -191,7 +216,18 @@ async function follow(caller: Caller, body: Body, since?: string): Promise<Follo
   };
 }
 
-async function cancel(caller: Caller, body: Body): Promise<ProjectState> {
+/** A restore that is deleted turns back if it still can. That takes more rights than a project's user has. */
+async function cancelRestore({ client, connectAs, user }: RoutedCaller, operation: ProjectOperation): Promise<void> {
+  const { name, uid } = (await restoreOf(client, operation))?.metadata ?? {};
+  if (name === undefined || uid === undefined) return;
+  const http = await connectAs(user);
+  await http
+    .delete(BACKUPRESTORES, '', name, { preconditions: { uid } })
+    .catch(unlessMissing)
+    .finally(() => http.close());
+}
+
+async function cancel(caller: RoutedCaller, body: Body): Promise<ProjectState> {
   const { client, namespace, project, user } = caller;
   const path = '/status/operation';
   const patch = [
@@ -199,12 +235,13 @@ async function cancel(caller: Caller, body: Body): Promise<ProjectState> {
     { op: 'add', path: `${path}/cancel`, value: { user: user.name, force: body['force'] === true } },
   ];
   const { operation } = await state(caller);
-  if (operation && operation.id === body['id'] && !operation.outcome)
-    await client.patch(PROJECTS, namespace, objectName(project), 'json', patch, { subresource: 'status' });
+  if (!operation || operation.id !== body['id'] || operation.outcome) return { operation };
+  if (operation.command === 'restore') await cancelRestore(caller, operation);
+  else await client.patch(PROJECTS, namespace, objectName(project), 'json', patch, { subresource: 'status' });
   return { operation };
 }
 
-export function answer(caller: Caller, call: OperationCall, bytes: Buffer): Promise<unknown> {
+export function answer(caller: RoutedCaller, call: Exclude<OperationCall, 'history'>, bytes: Buffer): Promise<unknown> {
   let body: unknown;
   try {
     body = JSON.parse(bytes.toString() || '{}');

@@ -3,7 +3,7 @@ import type { Clock } from '../../../base/clock.js';
 import type { Random } from '../../../base/random.js';
 import { BACKUPRESTORES, isFinished } from '../../../api/backups/resources.js';
 import type { Stored } from '../../../api/object.js';
-import type { Project, ProjectOperation } from '../../../api/skein/projects.js';
+import type { Outcome, Project, ProjectOperation } from '../../../api/skein/projects.js';
 import type { Client } from '../../../client/client.js';
 import { DeployError, ReportedError } from '../../../compose/deploy/environment.js';
 import type { Order } from '../../../compose/deploy/operation/order.js';
@@ -12,14 +12,8 @@ import { UNSETTLED } from '../../../compose/deploy/operation/rewinding.js';
 import { ProjectClient } from '../../../compose/deploy/project-client.js';
 import type { ConnectAs } from './own-api.js';
 import { Journal } from './journal.js';
-import { succeeding } from './last-deployment.js';
-import {
-  readDeployments,
-  readOrder,
-  unlessMissing,
-  type OperationRecord,
-  type StoredRecord,
-} from './operation-record.js';
+import { succeeding } from './merging.js';
+import { readOrder, readRecords, unlessMissing, type OperationRecord, type StoredRecord } from './operation-record.js';
 
 export interface RunDeps {
   readonly connectAs: ConnectAs;
@@ -37,7 +31,7 @@ export interface Run {
   readonly cancelled: AbortSignal;
 }
 
-/** A restore waits for an operation that it sees, and an operation does not begin beside a restore that it sees. */
+/** A restore is the operation of the Projects that it has found, but this one may be newer. */
 async function refuseBesideRestore(client: Client, namespace: string): Promise<void> {
   const restores = (await client.list(BACKUPRESTORES).catch(unlessMissing))?.items ?? [];
   const running = restores.find((one) => one.spec.namespace === namespace && one.status?.replaced && !isFinished(one));
@@ -56,7 +50,7 @@ export async function runOperation(deps: RunDeps, run: Run): Promise<OperationRe
   const { project, operation, stored, end, cancelled } = run;
   const { namespace = '' } = project.metadata;
   const { runs, user } = stored.record;
-  const journal = new Journal(deps, operation.id, stored, end);
+  const journal = new Journal(deps, stored, end);
   const order = (await readOrder(deps.client, operation.id, stored.record)) as Order;
   const refusal = runs === 0 ? await refuseBesideRestore(deps.client, namespace).catch(asRefusal) : undefined;
   const http = await deps.connectAs(user);
@@ -68,7 +62,8 @@ export async function runOperation(deps: RunDeps, run: Run): Promise<OperationRe
       error instanceof Unaccepted ? void (unaccepted = error.risks) : journal.report.failure(error),
   };
   try {
-    const first = runs === 0 && succeeding(operation.command, await readDeployments(deps.client, project));
+    const deploys = ['up', 'rollback', 'down'].includes(operation.command) || order.work.type === 'deploy';
+    const first = runs === 0 && deploys && succeeding(project, await readRecords(deps.client, stored.record.place));
     await journal.save({ ...first, runs: runs + 1 });
     if (refusal) throw refusal;
     if (runs > 0) report.progress('The operation goes on after an interruption.\n');
@@ -78,7 +73,7 @@ export async function runOperation(deps: RunDeps, run: Run): Promise<OperationRe
       { clock, random: deps.random, client, report, journal, operation, cancelled, isResumed: runs > 0 },
       order,
     );
-    await journal.save({ outcome: 'Succeeded', isRemoved: order.work.type === 'plans' && order.work.removes });
+    await journal.save({ outcome: 'Succeeded', isRemoved: 'removes' in order.work && order.work.removes });
   } catch (error) {
     end.signal.throwIfAborted();
     if (!(error instanceof ReportedError)) report.failure(error);
@@ -94,12 +89,17 @@ function asRefusal(error: unknown): DeployError {
   throw error;
 }
 
-/** Says what an operation that is given up may have left. */
-export async function abandon(deps: RunDeps, { operation, stored, end }: Run): Promise<OperationRecord> {
-  const journal = new Journal(deps, operation.id, stored, end);
+/** Ends an operation where it is, and says what it may have left. */
+export async function abandon(
+  deps: RunDeps,
+  stored: StoredRecord,
+  outcome: Outcome,
+  why: string,
+): Promise<OperationRecord> {
+  const journal = new Journal(deps, stored, new AbortController());
   const isUnsettled = ['rewinding', 'returning'].includes(journal.progress.phase ?? '');
-  const left = isUnsettled ? UNSETTLED : 'The project is left as it is, and nothing is taken back; see skein ps.';
-  journal.report.failure(`the operation was given up by ${operation.cancel?.user}\n${left}`);
-  await journal.save({ outcome: 'Cancelled', left: undefined });
+  const left = isUnsettled ? UNSETTLED : 'Nothing that it has done is taken back; see skein ps.';
+  journal.report.failure(`${why}\n${stored.record.runs === 0 ? 'Nothing was changed.' : left}`);
+  await journal.save({ outcome, left: undefined });
   return journal.current;
 }

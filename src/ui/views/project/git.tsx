@@ -54,9 +54,9 @@ export function GitCommit({
   );
 }
 
-const History = ({ source, deployment }: Pick<GitReport, 'source' | 'deployment'>) => (
-  <section class="card report" aria-label="Earlier deployments">
-    <h2>Earlier deployments</h2>
+const History = ({ deployment }: Pick<GitReport, 'deployment'>) => (
+  <section class="card report" aria-label="Commits without a version">
+    <h2>Commits without a version</h2>
     <ul class="rows">
       {deployment.history?.map(({ commit, subject, result, sinceMs }, index) => (
         <li key={index}>
@@ -68,11 +68,6 @@ const History = ({ source, deployment }: Pick<GitReport, 'source' | 'deployment'
         </li>
       ))}
     </ul>
-    {deployment.slug ? undefined : (
-      <p class="quiet">
-        To return to one, run <code>{`skein git deploy ${source} COMMIT -p ${deployment.namespace}`}</code>.
-      </p>
-    )}
   </section>
 );
 
@@ -92,6 +87,12 @@ export const ProjectGit = ({ of: { source, url, deployment, log } }: { readonly 
       {log.offset > 0 ? '…\n' : ''}
       {log.text}
     </pre>
-    {deployment.history?.length ? <History source={source} deployment={deployment} /> : undefined}
+    {deployment.history?.length ? <History deployment={deployment} /> : undefined}
+    {deployment.slug ? undefined : (
+      <p class="quiet">
+        To return to a commit of the tab Versions, run{' '}
+        <code>{`skein git deploy ${source} COMMIT -p ${deployment.namespace}`}</code>.
+      </p>
+    )}
   </>
 );

@@ -1,17 +1,16 @@
 /** The versions that `skein up` has recorded, and the points of the project's data, on one line of time. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { PointSummary, ProjectMessage, VersionSummary } from '../../../api/skein/project-commands.js';
+import { shortCommit } from '../../../api/skein/git-sources.js';
+import type { PointSummary, ProjectHistory, VersionSummary } from '../../../api/skein/project-commands.js';
 import { CAUSE_TEXTS, pointText } from '../../../api/storage/points.js';
 import type { Application } from '../../../api/summaries/applications.js';
 import { useApp } from '../../app.js';
-import { askCommand } from '../../net/project-commands.js';
+import { readHistory } from '../../net/project-commands.js';
 import { Failure } from '../../parts/failure.js';
 import { Ago, Dim, Facts, LocalTime, State } from '../../parts/small.js';
 import type { Polled } from '../../parts/use-polled.js';
 import { isBusy, type Commands } from './commands.js';
-
-type History = Extract<ProjectMessage, { type: 'versions' }>;
 
 interface Props {
   readonly of: Application;
@@ -32,7 +31,7 @@ const When = ({ at }: { readonly at: string }): JSX.Element => (
 );
 
 function Version({ version, of, commands }: Props & { readonly version: VersionSummary }): JSX.Element {
-  const { number, time, outcome, author, failure, isDeployed, hasData, services } = version;
+  const { number, time, outcome, author, commit, subject, failure, isDeployed, hasData, services } = version;
   return (
     <li class="card report">
       <div class="bar">
@@ -41,6 +40,11 @@ function Version({ version, of, commands }: Props & { readonly version: VersionS
           Version {number}
           {author ? ` by ${author}` : ''}
         </span>
+        {commit ? (
+          <span>
+            <code title={commit}>{shortCommit(commit)}</code> {subject}
+          </span>
+        ) : undefined}
         {outcome !== 'Deployed' ? (
           <State tone="bad">{outcome === 'Undone' ? 'failed, taken back' : 'failed'}</State>
         ) : undefined}
@@ -90,10 +94,10 @@ function Point({
 export function ProjectVersions(props: Props): JSX.Element {
   const { namespace, name } = props.of;
   const { api } = useApp();
-  const [{ value: history, failure }, setAnswer] = useState<Polled<History | undefined>>({});
+  const [{ value: history, failure }, setAnswer] = useState<Polled<ProjectHistory | undefined>>({});
   useEffect(() => {
-    askCommand(api, { namespace, project: name, command: 'versions' }).then(
-      (messages) => setAnswer({ value: messages.find((one) => one.type === 'versions') }),
+    readHistory(api, namespace, name).then(
+      (value) => setAnswer({ value }),
       (error: Error) => setAnswer({ failure: error }),
     );
   }, [namespace, name]);

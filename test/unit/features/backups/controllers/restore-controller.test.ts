@@ -95,6 +95,7 @@ describe('a restore', () => {
     await h.client.updateStatus(PROJECTS, { ...project, status: { phase: 'Ready' } });
     await h.clock.advance(5_000);
     assert.notEqual(h.client.all(BACKUPRESTORES)[0]?.status?.phase, undefined);
+    assert.equal(h.client.all(PROJECTS)[0]?.status?.operation?.command, 'restore');
   });
 
   for (const own of [undefined, [{ name: 'own' }]]) {
