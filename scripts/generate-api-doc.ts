@@ -104,6 +104,7 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'GET /v2/*': ['pulls from the [registry](../apps/registry.md)', "`get` or `list` on the namespace's `images`"],
   'POST /v2/*': ['pushes to the registry', "`create` on the namespace's `images`"],
   'DELETE /v2/*': ['deletes a tag or an image', "`delete` on the namespace's `images`"],
+  'GET builds/*': ['whether a node has a Buildah that it can use', '`create` on `nodes/build`'],
   'POST builds/*': [
     '[builds an image](../apps/builds.md) on a node',
     "`create` on `nodes/build` and on the pod's `pods/exec`",

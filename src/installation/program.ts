@@ -69,12 +69,16 @@ export async function protect(root: string): Promise<void> {
 export const shipsNode = (root: string): boolean =>
   lstatSync(join(root, 'bin/node'), { throwIfNoEntry: false })?.isFile() === true;
 
+/** What an archive of a program holds. */
+export async function partsOf(root: string, withNode: boolean): Promise<string[]> {
+  await buildOf(root);
+  return [...PARTS, ...(withNode ? ['bin/node'] : [])].filter((part) => existsSync(join(root, part)));
+}
+
 /** Writes an archive of a program that {@link unpack} reads. */
 export async function pack(command: Command, root: string, withNode: boolean, archive: string): Promise<void> {
-  await buildOf(root);
   const top = resolve(root);
-  const parts = [...PARTS, ...(withNode ? ['bin/node'] : [])].filter((part) => existsSync(join(top, part)));
-  const members = parts.map((part) => `${basename(top)}/${part}`);
+  const members = (await partsOf(top, withNode)).map((part) => `${basename(top)}/${part}`);
   await runOrThrow(command, 'tar', ['-czhf', archive, '-C', dirname(top), ...members], { timeoutMs: 600_000 });
 }
 

@@ -27,6 +27,7 @@ describe('a build on a node', function () {
     const kubeconfig = join(work, 'ada.yaml');
     const granted = await skein(['access', 'grant', 'ada', '-p', 'shop', '--build', node(), '-o', kubeconfig]);
     assert.equal(granted.code, 0, granted.output);
+    assert.doesNotMatch(granted.output, /Buildah/);
     async function deploy(text: string): Promise<string[]> {
       const secrets = { build: { secrets: ['token'] }, top: { secrets: { token: { environment: 'TOKEN' } } } };
       const file = await project(DOCKERFILE, { ...secrets, files: { text } });
@@ -51,6 +52,18 @@ describe('a build on a node', function () {
     assert.match(await build('--build-disk', '9000Gi'), /--build-disk may be at most 10/);
     await buildah.install('too old');
     assert.match(await build(), /cannot use Buildah.*has to install Buildah 1\.39/);
+    const warned = await skein([
+      'access',
+      'grant',
+      'bob',
+      '-p',
+      'shop',
+      '--build',
+      node(),
+      '-o',
+      join(work, 'bob.yaml'),
+    ]);
+    assert.match(warned.output, /cannot build with Buildah: its version is 1\.28/);
   });
 
   it("builds another service's image first if that is a context, with the arguments of the command line", async () => {

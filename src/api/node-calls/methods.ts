@@ -189,6 +189,15 @@ export const NODE_METHODS = {
     ownConnection: true,
   },
 
+  /** `problem` says why the node cannot use Buildah, and is absent if it can. */
+  'builds.check': {
+    callers: 'peers',
+    route: 'GET /skein/v1/builder',
+    parameters: {},
+    result: { json: z.object({ problem: optionalText }) },
+    deadline: USUAL,
+  },
+
   'logs.read': {
     callers: 'peers',
     route: 'GET /podLogs?namespace&labelSelector&container&sinceTime&tailLines&follow',

@@ -51,7 +51,10 @@ async function send(deployed: DeployedProject, flags: Flags & { services: readon
     );
   if (targets.length === 0) throw new CliError('no container of these services is running; see skein ps --all');
   for (const target of targets) {
-    await runRemote({ ...target, command: [EXEC_SIGNAL, flags.signal], stdin: false, tty: false }, flags, context);
+    const remote = { ...target, command: [EXEC_SIGNAL, flags.signal], stdin: false, tty: false };
+    // Other kubelets look for a program of that name.
+    if ((await runRemote(remote, flags, context)) !== 0)
+      throw new CliError(`the kubelet of ${target.pod.spec?.nodeName} sends no signals; use skein exec with kill`);
     context.stdout.write(`${target.container}: sent ${flags.signal} to ${target.pod.metadata.name}\n`);
   }
 }

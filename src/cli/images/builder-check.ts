@@ -1,6 +1,7 @@
 /** What an administrator has to know before a node builds for someone else. */
-import { isNotFound } from '../../api/errors.js';
+import { ApiError, isNotFound } from '../../api/errors.js';
 import { NODES } from '../../api/resource.js';
+import { BUILDS_PREFIX } from '../../api/skein/builds.js';
 import type { HttpClient } from '../../client/http-client.js';
 import { unless } from '../../compose/deploy/project-client.js';
 import { LEAST_BUILDAH } from '../../platform/host/program-versions.js';
@@ -15,5 +16,10 @@ export async function checkBuilder(client: HttpClient, node: string, { stderr }:
   const runtime = found.status?.nodeInfo?.containerRuntimeVersion ?? '';
   if (/^(?:process|fake):/.test(runtime))
     throw new CliError(`a build needs a container runtime, but ${node} runs ${printable(runtime)}`);
-  stderr.write(`Builds on ${node} need Buildah ${LEAST_BUILDAH} or later there.\n`);
+  // A node that is away, or of the release before, cannot be asked.
+  const answer = await client.connection
+    .json<{ problem?: string }>({ path: BUILDS_PREFIX + encodeURIComponent(node) })
+    .catch(unless((error) => error instanceof ApiError));
+  if (!answer) stderr.write(`Builds on ${node} need Buildah ${LEAST_BUILDAH} or later there.\n`);
+  else if (answer.problem) stderr.write(`Warning: ${node} cannot build with Buildah: ${printable(answer.problem)}\n`);
 }

@@ -1,14 +1,16 @@
 /** Chooses the release for another machine: a file that was named, a download, that of a peer, or this program. */
-import { createWriteStream } from 'node:fs';
+import { createWriteStream, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
+import { createGzip } from 'node:zlib';
 import { isReady } from '../../api/readiness.js';
 import { NODES } from '../../api/resource.js';
 import { isPeerNode } from '../../api/skein/node-kinds.js';
+import { tarOf } from '../../base/tar.js';
 import type { HttpClient } from '../../client/http-client.js';
-import { HASH_HEADER, InvalidReleaseError, OWN_ROOT, pack, shipsNode, sumOf } from '../../installation/program.js';
-import { systemCommand } from '../../platform/host/command.js';
+import { HASH_HEADER, InvalidReleaseError, OWN_ROOT, partsOf, shipsNode, sumOf } from '../../installation/program.js';
 import { packageVersion } from '../../platform/host/package-version.js';
+import { entriesAt } from '../compose/operations/local-archive.js';
 import type { CliContext } from '../context.js';
 import { CliError, describeFailure } from '../failure.js';
 import { openRelease, OWN_ARCH, type Archive } from '../release-archives.js';
@@ -44,10 +46,17 @@ export async function releaseFor(
   if (hash !== undefined) return { file, hash };
   // The rest of the program runs on any CPU, with the Node.js of the machine.
   const withNode = process.platform === 'linux' && arch === OWN_ARCH && shipsNode(OWN_ROOT);
-  await pack(systemCommand, OWN_ROOT, withNode, file).catch((cause: unknown) => {
+  await packHere(withNode, file).catch((cause: unknown) => {
     throw cause instanceof InvalidReleaseError ? new CliError(cause.message, 1, { cause }) : cause;
   });
   return { file, hash: await sumOf(file) };
+}
+
+/** The `tar` of Windows lets everybody write to every file, and that of macOS adds files of its own. */
+async function packHere(withNode: boolean, file: string): Promise<void> {
+  const parts = await partsOf(OWN_ROOT, withNode);
+  const entries = parts.flatMap((part) => [...entriesAt(realpathSync(join(OWN_ROOT, part)), `skein/${part}`, false)]);
+  await pipeline(tarOf(entries), createGzip(), createWriteStream(file));
 }
 
 /** The cluster's own release is the one that is sure to join it. Resolves with its hash if a peer gives it. */

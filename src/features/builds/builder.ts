@@ -23,8 +23,10 @@ import { LeadingLines } from '../../base/leading-lines.js';
 import { errorText } from '../../base/log.js';
 import { NodeCallError, type NodeHandlers } from '../../client/node-calls/calls.js';
 import { memoryCgroupOf, wasOomKilled, type MemoryCgroup } from '../../node/runtime/oom.js';
+import { launchedCommand } from '../../platform/host/launcher.js';
 import { LEAST_BUILDAH } from '../../platform/host/program-versions.js';
 import { startBuildah } from './buildah/buildah.js';
+import { findPrograms } from './buildah/programs.js';
 import { ClassicBuilder } from './classic.js';
 import { readDockerfile } from './context.js';
 import { cgroupFilesOf, memoryLimitOf } from './holder.js';
@@ -176,6 +178,10 @@ async function requestIn(body: LeadingLines): Promise<BuildRequest> {
 export function buildHandlers(deps: BuildDeps, settings: Settings): NodeHandlers {
   let current: { readonly build: Build; readonly done: Promise<unknown> } | undefined;
   return {
+    async 'builds.check'() {
+      const programs = await findPrograms(launchedCommand);
+      return typeof programs === 'string' ? { problem: programs } : {};
+    },
     async 'builds.run'({ namespace, pod, rights: json }, { data, signal }) {
       const body = new LeadingLines(data, MAX_BUILD_LINE_BYTES);
       const request = await requestIn(body);

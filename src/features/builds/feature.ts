@@ -18,9 +18,11 @@ import { errorText } from '../../base/log.js';
 import { NodeCallError, type NodeCalls } from '../../client/node-calls/calls.js';
 import type { Target } from '../../control/apiserver/http/access.js';
 import { bodyOf } from '../../control/apiserver/http/exchange.js';
+import { sendJson } from '../../control/apiserver/http/response.js';
 import type { Route, RouteCall } from '../../control/apiserver/http/routes.js';
 import type { Feature } from '../feature.js';
 
+const CHECK_MS = 30_000;
 const ACCOUNT = 'system:serviceaccount:';
 
 const creating = (
@@ -80,6 +82,19 @@ async function forward(calls: NodeCalls, reader: Reader, call: RouteCall): Promi
 }
 
 export const buildRoutes = (calls: NodeCalls, reader: Reader): Route[] => [
+  {
+    methods: ['GET'],
+    path: `${BUILDS_PREFIX}*`,
+    access: ({ pathname }) => creating(NODES, '', pathname.slice(BUILDS_PREFIX.length), BUILD_SUBRESOURCE),
+    body: 'none',
+    deadlineMs: CHECK_MS,
+    async serve({ rest: node, request, response }) {
+      const answer = await calls.call(node, 'builds.check', {}).catch((error: unknown) => {
+        throw error instanceof ApiError ? error : serviceUnavailable(errorText(error));
+      });
+      await sendJson(request, response, 200, answer);
+    },
+  },
   {
     methods: ['POST'],
     path: `${BUILDS_PREFIX}*`,

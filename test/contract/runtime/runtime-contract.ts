@@ -257,6 +257,16 @@ export function runtimeContract(name: string, setup: RuntimeSetup): void {
       assert.equal((await untilExited(deaf.id)).exitCode, 137);
     });
 
+    it('sends a program a signal, or has no such call', async () => {
+      const { id } = await run(PROGRAMS.polite);
+      await untilTrapped(id);
+      assert.equal(runtime.signalContainer !== undefined, runtime.execsAsUser === true);
+      if (!runtime.signalContainer) return;
+      await runtime.signalContainer(id, 15);
+      assert.equal((await untilExited(id)).exitCode, 0);
+      await runtime.signalContainer(id, 15);
+    });
+
     it('says why a program cannot be started, and lists it as exited', async () => {
       const sandbox = await runtime.runSandbox(sandboxConfig());
       const id = await runtime.createContainer(containerConfig(sandbox, PROGRAMS.missing));

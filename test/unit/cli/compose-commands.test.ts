@@ -259,6 +259,22 @@ describe("Docker Compose's commands in a cluster", function () {
     });
   }
 
+  it('a command that fails leaves no time to stop on the pods that stay', async () => {
+    write({ web });
+    await must('up');
+    const [{ metadata }] = (await list(PODS)) as [Json];
+    const staying = { name: 'staying', namespace: stage.namespace, labels: metadata.labels, annotations: { a: 'b' } };
+    await stage.cluster.client.create(PODS, {
+      metadata: staying,
+      spec: { containers: [{ name: 'web', image: 'web:1' }] },
+    });
+    assert.match((await cli('stop -t 0')).err, /timed out while the pod staying is stopping/);
+    assert.deepEqual(
+      (await list(PODS)).map((pod) => pod.metadata.annotations),
+      [{ a: 'b' }],
+    );
+  });
+
   it('start and restart run a service again that has completed, if it is named', async () => {
     write({ report: { image: 'report:1' }, off: { image: 'report:1', scale: 0 } });
     await must('up');

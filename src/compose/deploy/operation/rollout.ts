@@ -70,6 +70,17 @@ export class Rollout {
 
   /** Runs the plan up to the end of its steps. Throws when a service fails or the time is up. */
   async run(): Promise<void> {
+    try {
+      await this.runSteps();
+    } catch (error) {
+      // The pods that it has not ended keep their own time to stop.
+      const services = operationsOf(this.plan).flatMap((one) => (one.type === 'stop-within' ? one.services : []));
+      if (services.length > 0) await this.setStopTime(services, undefined);
+      throw error;
+    }
+  }
+
+  private async runSteps(): Promise<void> {
     const { before, steps, claims } = this.plan;
     const { clock, timeoutMs } = this.session;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
@@ -152,9 +163,11 @@ export class Rollout {
     }
   }
 
-  private async setStopTime(services: readonly string[], seconds: number): Promise<void> {
-    const patch = { metadata: { annotations: { [STOP_SECONDS]: String(seconds) } } };
-    const pods = (await this.client.pods()).filter((one) => services.includes(serviceOf(one)));
+  private async setStopTime(services: readonly string[], seconds: number | undefined): Promise<void> {
+    const patch = { metadata: { annotations: { [STOP_SECONDS]: seconds?.toString() ?? null } } };
+    const pods = (await this.client.pods()).filter(
+      (one) => services.includes(serviceOf(one)) && (seconds !== undefined || !one.metadata.deletionTimestamp),
+    );
     await Promise.all(pods.map((pod) => this.client.patch(pod, patch).catch(unless(isNotFound))));
   }
 

@@ -312,6 +312,7 @@ export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
     request: { line: 'POST /skein/v1/builds?namespace=shop&pod=build-1&rights=%7B%7D', body: '{}\ntar' },
     ...streams('{"isBuilt":true}\ntar'),
   },
+  'builds.check': { parameters: {}, request: { line: 'GET /skein/v1/builder' }, ...answers('{"problem":"none"}') },
   'logs.read': {
     parameters: { namespace: 'shop', labelSelector: 'app=web', tailLines: '10', follow: 'true' },
     request: { line: 'GET /podLogs?namespace=shop&labelSelector=app%3Dweb&tailLines=10&follow=true' },
