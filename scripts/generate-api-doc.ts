@@ -106,7 +106,7 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'DELETE /v2/*': ['deletes a tag or an image', "`delete` on the namespace's `images`"],
   'GET builds/*': ['whether a node has a Buildah that it can use', '`create` on `nodes/build`'],
   'POST builds/*': [
-    '[builds an image](../apps/builds.md) on a node',
+    '[builds an image](../apps/builds.md) on a node, and with `?repository=` pushes it as the caller',
     "`create` on `nodes/build` and on the pod's `pods/exec`",
   ],
   'GET registry/*': ["lists a namespace's images", "`list` on the namespace's `images`"],

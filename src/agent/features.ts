@@ -66,11 +66,11 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
   const shutdown = createShutdown(base, { mesh, replica });
   const reboots = createReboots({ ...base, replica, calls: servers.calls });
   const server = `https://${config.listenAddress ?? '127.0.0.1'}:${config.apiPort}`;
-  const projects = createProjects({ ...base, client, replica, server, keyring });
+  const { connectAs, ...projects } = createProjects({ ...base, client, replica, server, keyring });
   const warnings = (): PeerWarnings[] => [...coreWarnings(peer), ...all.warnings()];
   const { problems, ...noticed } = createPeerProblems(base, peer, warnings);
   const alerts = createAlerts({ ...base, replica, problems, fresh: () => reads.fresh(undefined), nodeName, clusterId });
-  const builds = createBuilds(servers.calls, replica);
+  const builds = createBuilds(servers.calls, replica, { ...base, connectAs, dataDir });
   const points = { routes: projectDataRoutes({ ...base, client, calls: servers.calls }) };
   const migrations = createMigrations({ ...base, client, replica, dataDir, isNew: peer.newCluster !== undefined });
   const jobs = createJobs({ ...base, servers });

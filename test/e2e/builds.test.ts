@@ -31,7 +31,9 @@ describe('a build on a node', function () {
     async function deploy(text: string): Promise<string[]> {
       const secrets = { build: { secrets: ['token'] }, top: { secrets: { token: { environment: 'TOKEN' } } } };
       const file = await project(DOCKERFILE, { ...secrets, files: { text } });
-      const up = await skein(['up', ...file, '--build-memory', '256Mi'], { kubeconfig, env: { TOKEN: 'hidden' } });
+      // The image stays in the cluster, so the client needs no room for it.
+      const env = { TOKEN: 'hidden', TMPDIR: join(work, 'absent') };
+      const up = await skein(['up', ...file, '--build-memory', '256Mi'], { kubeconfig, env });
       assert.equal(up.code, 0, up.output);
       const script = 'cat /report /once; stat -c %a /text; cat /text';
       const { output } = await skein(['exec', '-T', '--project-name', 'shop'], {

@@ -1,6 +1,7 @@
 /**
  * A build on a node (ADR 82). The request's body is one line with the options as JSON, and then the context as a tar
- * archive. The answer is lines of JSON; after `isBuilt` comes the image, as `docker save` writes it.
+ * archive. The answer is lines of JSON; after `isBuilt` comes the image, as `docker save` writes it. With
+ * `?repository=`, the peer pushes that to the cluster's registry instead, and ends with `pushed`.
  */
 import * as z from 'zod/mini';
 import { bytesText } from '../../base/bytes-text.js';
@@ -101,6 +102,17 @@ export interface BuildMessage {
   readonly log?: string;
   readonly error?: string;
   readonly isBuilt?: true;
+  readonly pushed?: Pushed;
+}
+
+export interface Pushed {
+  /** What a pod names to get exactly this image. */
+  readonly image: string;
+  /** The CPU that it is for, if it says so. */
+  readonly architecture: string | undefined;
+  readonly blobs: number;
+  readonly sentBlobs: number;
+  readonly sentBytes: number;
 }
 
 /** The first of the options that only Buildah carries out, by its name in a Compose file. */

@@ -110,6 +110,7 @@ export async function buildImages(
     const repository = parseRepository(`${client.namespace}/${objectName(service)}`);
     if (!repository) throw new CliError(`${service} cannot be the name of an image`);
     context.stdout.write(`${service}: building${builder ? ` on ${builder.node}` : ''}\n`);
+    const log = (text: string) => void context.stderr.write(text);
     const check = (architecture: string | undefined) => {
       const warning = checkArchitecture(build, architecture, nodes);
       if (warning !== undefined) context.stderr.write(`Warning: ${warning}\n`);
@@ -118,7 +119,7 @@ export async function buildImages(
     const docker = build.tag.split('/').at(-1)?.includes(':') ? build.tag : `${build.tag}:latest`;
     const { image, blobs, sentBlobs, sentBytes } = await (builder
       ? buildOnNode(deployed, context, { ...flags, project, service, builder, repository, check, variables, images })
-      : pushImage(http.connection, { docker }, { repository, tag: 'latest', isBuilt: true, check }, context));
+      : pushImage(http.connection, { docker }, { repository, tag: 'latest', isBuilt: true, check, log }, context));
     context.stdout.write(`${service}: sent ${sentBlobs} of ${blobs} blobs (${(sentBytes / 2 ** 20).toFixed(1)} MiB)\n`);
     images.set(service, image);
     await extra.keep(service);

@@ -8,6 +8,7 @@ import { pipeline } from 'node:stream/promises';
 import { createGunzip, createGzip } from 'node:zlib';
 import { extract } from 'tar-stream';
 import { OCI_MANIFEST, type Descriptor } from '../../api/registry/manifest.js';
+import { bytesText } from '../../base/bytes-text.js';
 import { isRecord } from '../../base/is-record.js';
 import { errorText } from '../../base/log.js';
 import { DeployError } from '../deploy/environment.js';
@@ -33,6 +34,12 @@ type Layer = Descriptor & { readonly mediaType: string };
 /** Layers that the registry has, by diff ID. An archive need not hold them. */
 export type KnownLayers = ReadonlyMap<string, Layer>;
 
+export interface ArchiveOptions {
+  readonly known?: KnownLayers;
+  /** Of all its files, for an archive that is another user's. */
+  readonly maxBytes?: number;
+}
+
 export class NoRoomError extends DeployError {}
 
 const invalid = (why: string) =>
@@ -54,16 +61,18 @@ async function peek(source: Readable): Promise<[Buffer, Readable]> {
 }
 
 /** Returns where an entry's content is. Files get numbers for names, so no entry's name becomes a path. */
-async function unpack(archive: Readable, directory: string): Promise<(name: unknown) => string> {
+async function unpack(archive: Readable, directory: string, maxBytes = Infinity): Promise<(name: unknown) => string> {
   const files = new Map<string, string>();
   const links = new Map<string, string>();
   const entries = extract();
   const [head, whole] = await peek(archive);
   const feeding = isGzip(head) ? pipeline(whole, createGunzip(), entries) : pipeline(whole, entries);
   const reading = (async () => {
+    let bytes = 0;
     for await (const entry of entries) {
       const name = posix.normalize(entry.header.name);
-      const { type, linkname } = entry.header;
+      const { type, linkname, size } = entry.header;
+      if ((bytes += size) > maxBytes) throw new Error(`it has more than ${bytesText(maxBytes)}`);
       if (files.size + links.size >= MAX_ENTRIES) throw new Error(`it has more than ${MAX_ENTRIES} entries`);
       if (type === 'symlink') links.set(name, posix.join(posix.dirname(name), linkname ?? ''));
       if (type !== 'file' || files.has(name)) entry.resume();
@@ -111,22 +120,26 @@ async function readIndex(path: string): Promise<{ readonly config: unknown; read
 export async function prepareImage(
   archive: Readable,
   directory: string,
-  known: KnownLayers = new Map(),
+  options: ArchiveOptions = {},
 ): Promise<PreparedImage> {
   try {
-    return await convert(archive, directory, known);
+    return await convert(archive, directory, options);
   } catch (cause) {
     if (!isFull(cause)) throw cause;
     throw new NoRoomError(`${dirname(directory)} has no room for the image: free some, or set TMPDIR`, { cause });
   }
 }
 
-async function convert(archive: Readable, directory: string, known: KnownLayers): Promise<PreparedImage> {
-  const fileOf = await unpack(archive, directory);
+async function convert(
+  archive: Readable,
+  directory: string,
+  { known, maxBytes }: ArchiveOptions,
+): Promise<PreparedImage> {
+  const fileOf = await unpack(archive, directory, maxBytes);
   const index = await readIndex(fileOf('manifest.json'));
   const config = { ...(await describe(fileOf(index.config))), mediaType: 'application/vnd.oci.image.config.v1+json' };
   const sources = index.layers.map(
-    (name) => known.get(`sha256:${posix.basename(String(name), '.tar')}`) ?? fileOf(name),
+    (name) => known?.get(`sha256:${posix.basename(String(name), '.tar')}`) ?? fileOf(name),
   );
   const paths = sources.filter((one) => typeof one === 'string');
   const layers = new Map<string, Awaited<ReturnType<typeof compressed>>>();

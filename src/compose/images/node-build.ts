@@ -47,7 +47,7 @@ export interface BuildDeps {
   readonly connection: HttpConnection;
   readonly clock: Clock;
   readonly log: (text: string) => void;
-  /** Is awaited before the image is pushed. */
+  /** With this, the image passes through this process, which awaits it and then pushes. Otherwise a peer pushes. */
   readonly confirm?: () => Promise<void>;
   readonly check?: PushTarget['check'] | undefined;
 }
@@ -84,7 +84,7 @@ export async function untilRunning(client: ProjectClient, clock: Clock, pod: Pod
 }
 
 /** The layers of the last build. They only save a transfer, so there are none if it cannot be read. */
-async function knownLayersOf(connection: HttpConnection, { path }: Repository): Promise<KnownLayers> {
+export async function knownLayersOf(connection: HttpConnection, { path }: Repository): Promise<KnownLayers> {
   const read = async (name: string) =>
     JSON.parse(await text(await connection.stream({ path: `${REGISTRY_ROOT}${path}/${name}` }))) as unknown;
   try {
@@ -116,7 +116,11 @@ export async function buildBeside(
   const answer = await connection.stream({
     method: 'POST',
     path: BUILDS_PREFIX + node,
-    query: { namespace: repository.namespace, pod: pod.metadata.name },
+    query: {
+      namespace: repository.namespace,
+      pod: pod.metadata.name,
+      ...(!confirm && { repository: repository.path, diskBytes }),
+    },
     contentType: 'application/octet-stream',
     body: Readable.from(body()),
     timeoutMs: timeoutMs + SILENCE_MS,
@@ -128,10 +132,14 @@ export async function buildBeside(
     for (let message = await next(); !message.isBuilt; message = await next()) {
       if (message.error !== undefined)
         throw new BuildFailed(`${plan.service}: the build failed: ${stripVTControlCharacters(message.error)}`);
+      if (message.pushed) {
+        check?.(message.pushed.architecture);
+        return message.pushed;
+      }
       log(stripVTControlCharacters(message.log ?? ''));
     }
     await confirm?.();
-    const target = { repository, tag: 'latest', isBuilt: true, ...(check && { check }) };
+    const target = { repository, tag: 'latest', isBuilt: true, log, ...(check && { check }) };
     const pushed = pushImage(connection, { archive: Readable.from(lines.rest()), known }, target, { env: {} });
     return await pushed.finally(expect(timeoutMs));
   } finally {

@@ -5,15 +5,17 @@ import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
+import { bytesText } from '../../base/bytes-text.js';
 import { makeLargeTemporary } from '../../base/directories.js';
 import { systemText } from '../../base/system-text.js';
 import { ApiError } from '../../api/errors.js';
 import { OCI_MANIFEST } from '../../api/registry/manifest.js';
 import { CLUSTER_REGISTRY, type Repository } from '../../api/registry/names.js';
 import { REGISTRY_ROOT } from '../../api/registry/paths.js';
+import type { Pushed } from '../../api/skein/builds.js';
 import type { HttpConnection } from '../../client/http-connection.js';
 import { DeployError } from '../deploy/environment.js';
-import { NoRoomError, prepareImage, type KnownLayers, type PreparedImage } from './archive.js';
+import { NoRoomError, prepareImage, type ArchiveOptions, type PreparedImage } from './archive.js';
 
 export interface PushTarget {
   readonly repository: Repository;
@@ -22,18 +24,17 @@ export interface PushTarget {
   readonly isBuilt?: boolean;
   /** May refuse the image by throwing, before anything is sent. */
   readonly check?: (architecture: string | undefined) => void;
+  /** Gets a line before each step that may take long. */
+  readonly log?: (text: string) => void;
 }
 
 /** An image of the user's Docker, or an archive. */
-export type PushSource = { readonly docker: string } | { readonly archive: Readable; readonly known?: KnownLayers };
+export type PushSource = { readonly docker: string } | ({ readonly archive: Readable } & ArchiveOptions);
 
-export interface Pushed {
-  /** What a pod names to get exactly this image. */
-  readonly image: string;
-  readonly blobs: number;
-  readonly sentBlobs: number;
-  readonly sentBytes: number;
-}
+export type { Pushed };
+
+/** A smaller blob is sent without a word. */
+const QUIET_BYTES = 8 * 2 ** 20;
 
 async function prepareFromDocker(name: string, directory: string, env: NodeJS.ProcessEnv): Promise<PreparedImage> {
   const docker = spawn('docker', ['save', '--', name], { env, stdio: ['ignore', 'pipe', 'pipe'] });
@@ -53,8 +54,8 @@ async function prepareFromDocker(name: string, directory: string, env: NodeJS.Pr
 
 async function send(
   connection: HttpConnection,
-  { manifest, blobs }: PreparedImage,
-  { repository, tag, isBuilt }: PushTarget,
+  { manifest, blobs, architecture }: PreparedImage,
+  { repository, tag, isBuilt, log }: PushTarget,
 ): Promise<Pushed> {
   const base = REGISTRY_ROOT + repository.path;
   const isPresent = (digest: string) =>
@@ -70,6 +71,7 @@ async function send(
   let sentBytes = 0;
   for (const { digest, size, path } of blobs) {
     if (await isPresent(digest)) continue;
+    if (size > QUIET_BYTES) log?.(`Storing a layer of ${bytesText(size)}\n`);
     const upload = {
       query: { digest },
       contentType: 'application/octet-stream',
@@ -92,6 +94,7 @@ async function send(
   const digest = createHash('sha256').update(manifest).digest('hex');
   return {
     image: `${CLUSTER_REGISTRY}/${repository.path}:${tag}@sha256:${digest}`,
+    architecture,
     blobs: blobs.length,
     sentBlobs,
     sentBytes,
@@ -102,18 +105,19 @@ export async function pushImage(
   connection: HttpConnection,
   source: PushSource,
   target: PushTarget,
-  { env }: { readonly env: NodeJS.ProcessEnv },
+  { env, scratch }: { readonly env: NodeJS.ProcessEnv; readonly scratch?: string },
 ): Promise<Pushed> {
   await connection.request({ path: REGISTRY_ROOT }).catch((cause: unknown) => {
     if (cause instanceof ApiError && cause.code === 404)
       throw new DeployError('this peer has no registry: upgrade it first', { cause });
     throw cause;
   });
-  const directory = await makeLargeTemporary('skein-push-');
+  const directory = await makeLargeTemporary('skein-push-', scratch);
   try {
+    target.log?.('Compressing the image\n');
     const image = await ('docker' in source
       ? prepareFromDocker(source.docker, directory, env)
-      : prepareImage(source.archive, directory, source.known));
+      : prepareImage(source.archive, directory, source));
     target.check?.(image.architecture);
     return await send(connection, image, target);
   } finally {

@@ -1,7 +1,9 @@
-/** The route by which a build reaches its node. A peer authorizes the request, and passes both bodies on unread. */
+/** The route by which a build reaches its node. A peer authorizes the request, and passes its body on unread. */
+import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { ApiError, badRequest, forbidden, serviceUnavailable } from '../../api/errors.js';
 import type { KubeObject } from '../../api/object.js';
+import { parseRepository } from '../../api/registry/names.js';
 import { NAMESPACES, NODES, PODS, SERVICEACCOUNTS, type ResourceRef } from '../../api/resource.js';
 import {
   BUILD_LIMITS,
@@ -14,13 +16,16 @@ import {
 } from '../../api/skein/builds.js';
 import { RUNNER, RUNNER_LABEL } from '../../api/skein/git-sources.js';
 import { ACCESS_NAMESPACE } from '../../api/skein/grants.js';
+import type { Clock } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
+import type { HttpClient } from '../../client/http-client.js';
 import { NodeCallError, type NodeCalls } from '../../client/node-calls/calls.js';
 import type { Target } from '../../control/apiserver/http/access.js';
 import { bodyOf } from '../../control/apiserver/http/exchange.js';
 import { sendJson } from '../../control/apiserver/http/response.js';
 import type { Route, RouteCall } from '../../control/apiserver/http/routes.js';
 import type { Feature } from '../feature.js';
+import { buildCacheDirectory } from './node-feature.js';
 
 const CHECK_MS = 30_000;
 const ACCOUNT = 'system:serviceaccount:';
@@ -59,14 +64,22 @@ export function rightsOf(
   return { mayUseClassic: false, limits: buildLimitsIn(grant?.metadata.annotations?.[BUILD_LIMITS]) };
 }
 
-async function forward(calls: NodeCalls, reader: Reader, call: RouteCall): Promise<void> {
-  const { url, rest: node, upload, response, isAllowed } = call;
+/** What a peer needs to push the images itself. */
+export interface Pusher {
+  readonly clock: Clock;
+  readonly connectAs: (user: NonNullable<RouteCall['user']>) => Promise<HttpClient>;
+  readonly dataDir: string;
+}
+
+async function forward(calls: NodeCalls, reader: Reader, pusher: Pusher | undefined, call: RouteCall): Promise<void> {
+  const { url, rest: node, upload, response, user, isAllowed } = call;
   const namespace = url.searchParams.get('namespace');
   const pod = url.searchParams.get('pod');
   if (!node || !namespace || !pod) throw badRequest('a build needs a node, a namespace and a pod');
   if (!isAllowed(creating(PODS, namespace, pod, 'exec')))
     throw forbidden(PODS, pod, "a build in a pod's network needs the right to create pods/exec");
-  const rights = JSON.stringify(rightsOf(reader, call));
+  const granted = rightsOf(reader, call);
+  const rights = JSON.stringify(granted);
   const gone = new AbortController();
   response.once('close', () => gone.abort());
   const { content } = await calls
@@ -78,10 +91,21 @@ async function forward(calls: NodeCalls, reader: Reader, call: RouteCall): Promi
       throw (error instanceof NodeCallError && error.status < 409 ? badRequest : serviceUnavailable)(errorText(error));
     });
   response.writeHead(200, { 'content-type': 'application/octet-stream' });
-  await pipeline(content, bodyOf(response));
+  const repository = parseRepository(url.searchParams.get('repository') ?? '');
+  if (!repository || !pusher || !user) return pipeline(content, bodyOf(response));
+  const { clock, connectAs, dataDir } = pusher;
+  // Its reader begins later, and gets the error then.
+  content.on('error', () => undefined);
+  const [{ delivered }, http] = await Promise.all([import('./delivery.js'), connectAs(user)]);
+  const maxBytes = Math.min(Number(url.searchParams.get('diskBytes')) || 0, granted.limits?.diskBytes ?? Infinity);
+  const scratch = join(buildCacheDirectory(dataDir), 'pushed');
+  await pipeline(delivered(content, { clock, http, repository, maxBytes, scratch }), bodyOf(response)).finally(() => {
+    content.destroy();
+    http.close();
+  });
 }
 
-export const buildRoutes = (calls: NodeCalls, reader: Reader): Route[] => [
+export const buildRoutes = (calls: NodeCalls, reader: Reader, pusher?: Pusher): Route[] => [
   {
     methods: ['GET'],
     path: `${BUILDS_PREFIX}*`,
@@ -102,8 +126,10 @@ export const buildRoutes = (calls: NodeCalls, reader: Reader): Route[] => [
     body: { maxBytes: MAX_CONTEXT_BYTES, streamed: true },
     deadlineMs: MAX_BUILD_MS,
     longRunning: true,
-    serve: (call) => forward(calls, reader, call),
+    serve: (call) => forward(calls, reader, pusher, call),
   },
 ];
 
-export const createBuilds = (calls: NodeCalls, reader: Reader): Feature => ({ routes: buildRoutes(calls, reader) });
+export const createBuilds = (calls: NodeCalls, reader: Reader, pusher: Pusher): Feature => ({
+  routes: buildRoutes(calls, reader, pusher),
+});

@@ -100,11 +100,8 @@ interface PeerParts extends Pick<ProjectsDeps, 'client' | 'clock' | 'random'> {
   readonly keyring: Keys;
 }
 
-export const createProjects = ({ client, clock, random, replica, server, keyring }: PeerParts): Feature =>
-  projectsFeature({
-    client,
-    clock,
-    random,
-    hasMajority: () => majorityState(replica.registry, replica.view?.voters ?? []).held,
-    connectAs: ownApi(clock, server, keyring),
-  });
+export function createProjects({ client, clock, random, replica, server, keyring }: PeerParts) {
+  const hasMajority = () => majorityState(replica.registry, replica.view?.voters ?? []).held;
+  const connectAs = ownApi(clock, server, keyring);
+  return { ...projectsFeature({ client, clock, random, hasMajority, connectAs }), connectAs };
+}

@@ -85,13 +85,12 @@ describe('a build with Buildah', () => {
     assert.ok(rest.length < 10_000);
     const directory = await mkdtemp(join(tmpdir(), 'skein-layers-'));
     try {
-      const { manifest, blobs } = await prepareImage(
-        Readable.from([rest]),
-        directory,
-        new Map([[`sha256:${old}`, layer]]),
-      );
+      const { manifest, blobs } = await prepareImage(Readable.from([rest]), directory, {
+        known: new Map([[`sha256:${old}`, layer]]),
+      });
       const { layers } = JSON.parse(manifest.toString());
       assert.deepEqual([layers[0], layers[1].digest, blobs.length], [layer, blobs[1]?.digest, 2]);
+      await assert.rejects(prepareImage(Readable.from([rest]), directory, { maxBytes: 10 }), /has more than 10/);
     } finally {
       await rm(directory, { recursive: true });
     }
