@@ -18,6 +18,7 @@ import { update } from './update.js';
 export async function deployAfterMerge(session: OperationSession, { services: left }: MergeWork): Promise<void> {
   const { client, report } = session;
   report.progress('Both sides of a partition have changed this project.\n');
+  session.journal.noteLeft(left);
   const digests = new Set(Object.values(left).filter(Boolean));
   const entries = (await readHistory(client)).filter((one) => digests.delete(digestOfRecord(one)));
   if (digests.size > 0) throw new DeployError('the version that has won is no longer recorded; run skein up');

@@ -83,7 +83,7 @@ class Operations {
     if (current && (current.record.operation.id !== operation?.id || operation.outcome))
       return this.write(project, current.record.operation);
     if (current && operation) return this.run(key, { project, operation, stored: current }, signal);
-    if (!project.status) await (await import('./adoption.js')).adopt(this.deps, project);
+    if (!project.status && !leftAfterMerge(records)) return (await import('./adoption.js')).adopt(this.deps, project);
     if (!operation || operation.outcome) return this.afterMerge(key, records, project);
     const ended = await operationOf(client, project);
     const record = records.find(

@@ -34,7 +34,9 @@ const withoutGivenUp = ({ status }: Project, all: readonly StoredRecord[]) =>
 /** What a deployment's record begins with. One that is taken back leaves what it has found. */
 export function succeeding(project: Project, all: readonly StoredRecord[]): Partial<OperationRecord> {
   const earlier = withoutGivenUp(project, all).filter(({ record }) => record.replaces);
-  return { replaces: earlier.map(idOf), left: leftAmong(lastAmong(earlier)) };
+  // After a removal, or in a new Project, a restore may have brought what no record knows of.
+  const left = leftAmong(lastAmong(earlier).filter(({ record }) => record.project === project.metadata.uid));
+  return { replaces: earlier.map(idOf), left: Object.keys(left?.services ?? {}).length > 0 ? left : undefined };
 }
 
 /** Undefined unless a merge has mixed two deployments. */

@@ -30,6 +30,7 @@ import {
   orderSecrets,
   readRecord,
   RECORD_NAMESPACE,
+  recordIn,
   recordSecret,
   restoreOf,
   unlessMissing,
@@ -165,23 +166,27 @@ async function storeRecord({ client, user }: Caller, project: Stored<Project>, i
   for (const part of parts) await client.create(SECRETS, part).catch(unlessExists);
 }
 
-async function untilChanged({ client, clock }: Caller, { secret: { metadata } }: StoredRecord): Promise<void> {
+async function untilNews({ client, clock }: Caller, { secret }: StoredRecord, from: number): Promise<void> {
   const end = new AbortController();
   const cancel = clock.timer(FOLLOW_MS, () => end.abort());
-  const { name, resourceVersion } = metadata;
-  const selection = { namespace: RECORD_NAMESPACE, fieldSelector: `metadata.name=${name}`, signal: end.signal };
+  const fieldSelector = `metadata.name=${secret.metadata.name}`;
   try {
-    // The first event has the present version.
-    for await (const event of client.watch(SECRETS, selection))
-      if (event.type !== 'BOOKMARK' && event.object.metadata.resourceVersion !== resourceVersion) return;
+    for await (const event of client.watch(SECRETS, {
+      namespace: RECORD_NAMESPACE,
+      fieldSelector,
+      signal: end.signal,
+    })) {
+      if (event.type === 'BOOKMARK') continue;
+      const { outcome, dropped, log } = recordIn(event.object);
+      if (event.type === 'DELETED' || outcome || dropped + log.length > from) return;
+    }
   } finally {
     cancel();
     end.abort();
   }
 }
 
-/** `since` is the version of the record for whose change it has waited. */
-async function follow(caller: Caller, body: Body, since?: string): Promise<Followed> {
+async function follow(caller: Caller, body: Body, hasWaited = false): Promise<Followed> {
   const id = idIn(body);
   const from = Number(body['from']) || 0;
   const project = await find(caller);
@@ -204,16 +209,10 @@ async function follow(caller: Caller, body: Body, since?: string): Promise<Follo
   const { dropped, log, needsMajority, runs, unaccepted } = stored.record;
   const outcome = stored.record.outcome ?? operation?.outcome;
   const lines = log.slice(Math.max(0, from - dropped));
-  if (since === undefined && lines.length === 0 && !outcome)
-    return untilChanged(caller, stored).then(() => follow(caller, body, stored.secret.metadata.resourceVersion));
-  return {
-    lines,
-    next: dropped + log.length,
-    outcome,
-    unaccepted,
-    isStalled:
-      (needsMajority && !caller.hasMajority()) || (runs === 0 && stored.secret.metadata.resourceVersion === since),
-  };
+  if (!hasWaited && lines.length === 0 && !outcome)
+    return untilNews(caller, stored, from).then(() => follow(caller, body, true));
+  const isStalled = (needsMajority && !caller.hasMajority()) || (runs === 0 && hasWaited);
+  return { lines, next: dropped + log.length, outcome, unaccepted, isStalled };
 }
 
 /** A restore that is deleted turns back if it still can. That takes more rights than a project's user has. */

@@ -7,7 +7,7 @@ import type { Outcome, Project, ProjectOperation } from '../../../api/skein/proj
 import type { Client } from '../../../client/client.js';
 import { DeployError, ReportedError } from '../../../compose/deploy/environment.js';
 import type { Order } from '../../../compose/deploy/operation/order.js';
-import { perform, Unaccepted } from '../../../compose/deploy/operation/perform.js';
+import { isDeployment, perform, Unaccepted } from '../../../compose/deploy/operation/perform.js';
 import { UNSETTLED } from '../../../compose/deploy/operation/rewinding.js';
 import { ProjectClient } from '../../../compose/deploy/project-client.js';
 import type { ConnectAs } from './own-api.js';
@@ -62,7 +62,7 @@ export async function runOperation(deps: RunDeps, run: Run): Promise<OperationRe
       error instanceof Unaccepted ? void (unaccepted = error.risks) : journal.report.failure(error),
   };
   try {
-    const deploys = ['up', 'rollback', 'down'].includes(operation.command) || order.work.type === 'deploy';
+    const deploys = isDeployment(operation, order.work);
     const first = runs === 0 && deploys && succeeding(project, await readRecords(deps.client, stored.record.place));
     await journal.save({ ...first, runs: runs + 1 });
     if (refusal) throw refusal;
