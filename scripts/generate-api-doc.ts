@@ -29,6 +29,8 @@ import { rebalancingRoutes } from '../src/features/rebalancing/feature.js';
 import { rotationRoutes } from '../src/features/rotation/feature.js';
 import { workerRoutes } from '../src/features/workers/peer/routes.js';
 import { PROJECT_DEFINITION } from '../src/api/skein/projects.js';
+import { imageRoutes } from '../src/features/images/feature.js';
+import { usageRoutes } from '../src/features/usage/feature.js';
 
 export const API_DOC_PATH = fileURLToPath(new URL('../docs/reference/api-reference.md', import.meta.url));
 
@@ -84,12 +86,24 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'GET alerts': ['the receivers of [alerts](../operate/alerts.md), without their URLs, and the alerts that are firing'],
   'POST alerts/test': ['sends a test message to all receivers, or to the one that `receiver` names'],
   'POST projects/*': [
-    '`projects/NAMESPACE/PROJECT/CALL`. Clients read the `state` or the `history` of a [project](../apps/compose-operations.md), and `submit`, `follow` or `cancel` an operation. For the [dashboard](../operate/dashboard.md#operate-a-compose-project) a peer plans `restart`, `stop`, `start`, `rollback`, `rollbackData` or `rewind` (`?to=`, `?dryRun=true`, `?after=`), and answers in JSON lines',
+    '`projects/NAMESPACE/PROJECT/CALL`. Clients read the `state` or the `history` of a [project](../apps/compose-operations.md), and `submit`, `follow` or `cancel` an operation. For the [dashboard](../operate/dashboard.md#operate-a-compose-project) a peer plans `restart`, `stop`, `start`, `rollback`, `rollbackData`, `update` or `rewind` (`?to=`, `?dryRun=true`, `?after=`), and answers in JSON lines',
     "`patch` on the namespace's `deployments`, or `list` on its `secrets` for `versions`. Each request of an operation is authorized as its user's",
   ],
   'POST project-data/*': [
     "`project-data/NAMESPACE/ACTION` lists, takes, drops, copies, compares with or rewinds to [points](../storage/rewind.md), and lists or restores the namespace's entries of the trash",
     "on the namespace's `persistentvolumeclaims`: `list` for `points` and `trash`, `patch` for `take` and `changed`, and `delete` for `rewind`, `copy`, `drop` and `restore`",
+  ],
+  'GET outdated': [
+    'asks the registries which [tags have moved](../apps/image-updates.md), for `namespace` or for all',
+    "`list` on that namespace's `deployments`",
+  ],
+  'POST registry-logins': [
+    'tries a [login](../apps/private-registries.md) at its registry, and stores nothing',
+    '`create` on the `secrets` of `namespace`',
+  ],
+  'GET usage': [
+    '[what services have used](../operate/last-night.md) since `sinceMs`, in at most `steps`, for `namespace` or for all',
+    "`list` on that namespace's `pods`",
   ],
   'GET chaos': ['what `skein chaos` may do to that peer'],
   'POST chaos': ['kills, pauses or isolates that peer; 403 unless it runs with `--chaos`'],
@@ -168,6 +182,8 @@ function routeTable(): string {
     buildRoutes,
     rotationRoutes,
     workerRoutes,
+    imageRoutes,
+    usageRoutes,
   ].flatMap((routesOf) => routesOf(unused, unused));
   const { routes } = createAdminApi(unused, { routes: ofFeatures });
   const stale = Object.keys(ROUTE_TEXTS).filter((key) => !routes.some((route) => keyOf(route) === key));

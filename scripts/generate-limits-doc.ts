@@ -44,6 +44,11 @@ const ROWS: Record<string, Record<string, string>> = {
     'Connections from one': 'features/federation/services/exporter MAX_CONNECTIONS',
   },
   namespaces: {
+    'Scheduled commands that run': 'features/jobs/runner MAX_COMMANDS_PER_NAMESPACE',
+    'Services whose tags': 'features/images/tags MAX_TAGS_PER_NAMESPACE',
+    'Problems about moved tags': 'features/images/watcher MAX_NEWS_PER_NAMESPACE',
+    'Usage series of one namespace': 'features/usage/history MAX_SERIES_PER_NAMESPACE',
+    'Usage series of all namespaces': 'features/usage/history MAX_SERIES',
     'Service rules': 'node/proxy/cost PROXY_BUDGET.limit',
     'NetworkPolicy rules': 'node/policy/cost POLICY_BUDGET.limit',
     'NetworkPolicy selectors': 'node/policy/cost SELECTOR_BUDGET.limit',

@@ -22,6 +22,8 @@ import { createWorkers } from '../features/workers/feature.js';
 import { createMigrations } from '../features/levels/feature.js';
 import type { Peer } from './peer.js';
 import { createJobs } from '../features/jobs/feature.js';
+import { createUsage } from '../features/usage/feature.js';
+import { createImages } from '../features/images/feature.js';
 
 export type PeerFeatures = ReturnType<typeof createFeatures>;
 
@@ -71,10 +73,10 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
   const { problems, ...noticed } = createPeerProblems(base, peer, warnings);
   const alerts = createAlerts({ ...base, replica, problems, fresh: () => reads.fresh(undefined), nodeName, clusterId });
   const builds = createBuilds(servers.calls, replica, { ...base, connectAs, dataDir });
-  const points = { routes: projectDataRoutes({ ...base, client, calls: servers.calls }) };
   const migrations = createMigrations({ ...base, client, replica, dataDir, isNew: peer.newCluster !== undefined });
-  const jobs = createJobs({ ...base, servers });
-  const upkeep = [jobs, migrations, shutdown, reboots, alerts, rebalancing, points];
+  const parts = { ...base, client, servers, calls: servers.calls, connectAs };
+  const ofProjects = [{ routes: projectDataRoutes(parts) }, createJobs(parts), createImages(parts), createUsage(parts)];
+  const upkeep = [migrations, shutdown, reboots, alerts, rebalancing, ...ofProjects];
   const all = combineFeatures([rotation, workers, registry, builds, backups, projects, federation, ...upkeep, noticed]);
 
   return {

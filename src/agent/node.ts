@@ -33,7 +33,7 @@ import { createPolicies, removePolicies } from '../node/policy/node-policies.js'
 import { createPodLogs } from './pod-logs.js';
 import { runtimeService } from '../node/runtime/runtime-service.js';
 import { killFencedWriters } from '../platform/host/writer-guard.js';
-import { ProcessLimits } from '../node/runtime/process-limits.js';
+import { ProcessLimits, limitsOfRunningPods } from '../node/runtime/process-limits.js';
 import { ScopeMemory } from '../node/runtime/scope-memory.js';
 import { measuredRuntime } from '../node/runtime/measured-runtime.js';
 import { createNodeVolumes } from '../volumes/node-volumes.js';
@@ -44,17 +44,20 @@ import { createRuntime } from './runtime.js';
 import { createKubeletServer } from './kubelet-server.js';
 import { createPodManagement } from './pod-management.js';
 import { withExecGate } from '../node/runtime/overriding.js';
+import { createNodeUsage } from '../features/usage/node-feature.js';
 
 /** The features that run on every node. They are listed here, so that no kind of node can be wired without them. */
 const nodeFeatures = (
   { config, clusterCidr, serviceCidr, sites }: NodeSettings,
   { network, ruleEvents }: NodeNetworking,
+  ingress: Parameters<typeof createNodeUsage>[0],
 ) => [
   createNodeCompose(network, dnsIp(serviceCidr), { clusterCidr, serviceCidr }, sites.servers.calls),
   createNodeFederation,
   createNodeBuilds(config),
   createNodeReboots(config),
   createNodeSleep(ruleEvents),
+  createNodeUsage(ingress),
 ];
 
 /** A worker knows nothing of the peers. */
@@ -93,7 +96,7 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
   );
   // The features are inside the wait for policies, so that a permit to start is checked last.
   const inputs = { ...deps, runtime: withExecGate(engine, volumes.freezes), claims: volumes.claims };
-  const features = createNodeFeatures(nodeFeatures(settings, networking), inputs, { ...config, nodeName });
+  const features = createNodeFeatures(nodeFeatures(settings, networking, ingress), inputs, { ...config, nodeName });
   const runtime = policies ? guarded(features.runtime, policies) : features.runtime;
   const findPod = (namespace: string, name: string): Pod | undefined => kubelet.find(namespace, name)?.pod;
   const { service: logs, handlers: logHandlers } = createPodLogs({ ...deps, runtime }, config, nodeName, findPod);
@@ -172,12 +175,6 @@ function formerRuntime(deps: NodeDeps, { config, nodeName }: NodeSettings): Serv
     deps.log,
   );
 }
-
-const limitsOfRunningPods = (limits: ProcessLimits, runtime: Runtime): Service => ({
-  name: 'process-limits',
-  start: async () => limits.adopt(await runtime.list()),
-  stop: () => Promise.resolve(),
-});
 
 /** Releases the addresses of lost sandboxes before pods ask for new ones. */
 function networkLeftovers(network: NodeNetwork, runtime: Runtime): Service {

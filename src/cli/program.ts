@@ -68,6 +68,13 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
       summary: 'Make container images available to every node',
       load: () => import('./commands/image.js'),
     },
+    { name: 'registry', summary: 'Log in to private registries', load: () => import('./commands/registry.js') },
+    {
+      name: 'outdated',
+      summary: 'List the images whose tags have moved',
+      load: () => import('./commands/outdated.js'),
+    },
+    { name: 'update', summary: "Deploy a project's new images", load: () => import('./commands/update.js') },
   ],
   'Inspect and debug:': [
     {
@@ -79,6 +86,11 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
     { name: 'get', summary: 'Show objects', load: () => import('./commands/get.js') },
     { name: 'describe', summary: 'Show one or more objects in detail', load: () => import('./commands/describe.js') },
     { name: 'logs', summary: 'Print the logs of a container', load: () => import('./commands/logs.js') },
+    {
+      name: 'top',
+      summary: 'Show what services use, now and in the last week',
+      load: () => import('./commands/top.js'),
+    },
     { name: 'exec', summary: 'Run a command in a container', load: () => import('./commands/exec.js') },
     {
       name: 'history',

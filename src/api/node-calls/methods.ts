@@ -213,6 +213,27 @@ export const NODE_METHODS = {
     deadline: USUAL,
   },
 
+  /** `api/skein/usage.ts` describes the series. */
+  'usage.read': {
+    callers: 'peers',
+    route: 'POST /skein/v1/usage',
+    parameters: { namespace: text, sinceMs: number },
+    body: 'json',
+    result: {
+      json: z.object({
+        series: z.array(
+          z.object({
+            key: text,
+            rows: z.array(z.array(number)),
+            now: z.optional(z.object({ cpu: number, memory: number, disk: number })),
+          }),
+        ),
+      }),
+    },
+    maxBytes: 24 * 2 ** 20,
+    deadline: { answerMs: 10 * SECOND, silenceMs: 10 * SECOND },
+  },
+
   'worker.upgradeState': { ...WORKER, route: 'GET /skein/v1/upgrade', parameters: {} },
   /** The data is the release's archive, unless `from` names a peer that has it. */
   'worker.upgrade': {

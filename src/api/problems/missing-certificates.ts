@@ -8,7 +8,6 @@ import { CONFIGMAPS, INGRESSCLASSES, INGRESSES } from '../resource.js';
 import { isServed } from '../skein/ingress-class.js';
 import { isOfProject, MINUTE_MS, problem, subjectOf, timeOf, type Problem, type World } from './problem.js';
 
-export const CERTIFICATE_MISSING = 'CertificateMissing';
 /** After this, a name without a certificate and without a failed order is one that is never ordered. */
 const PATIENCE_MS = 5 * MINUTE_MS;
 const MAX_PER_OBJECT = 20;
@@ -61,9 +60,9 @@ export function missingCertificates({ list, nowMs }: World, hasHost: HasHost): P
       .slice(0, MAX_PER_OBJECT)
       .map((host) =>
         problem({
-          rule: CERTIFICATE_MISSING,
+          rule: 'CertificateMissing',
           about,
-          key: `${CERTIFICATE_MISSING}/${namespace}/${host}`,
+          key: `CertificateMissing/${namespace}/${host}`,
           group: `certificates/${namespace}`,
           severity: 'warning',
           summary: missingSummary(host),

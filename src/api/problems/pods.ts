@@ -156,7 +156,7 @@ function waits({ name, state, lastState }: ContainerStatus, container: Container
       summary: 'cannot pull its image',
       cause: `No registry and no peer gave ${container?.image ?? 'the image'}${reason === 'InvalidImageName' ? ': the image name is invalid' : ''}.`,
       remedy:
-        'Check name and tag. A private registry needs a pull secret; without any registry, `skein image import FILE.tar` brings it.',
+        'Check name and tag. A private registry needs `skein registry login`; without any registry, `skein image import FILE.tar` brings it.',
       message,
       severity: 'critical',
     };

@@ -20,6 +20,7 @@ import { hostProblems } from './hosts.js';
 import { machineProblems } from './machines.js';
 import { named, problem, worstFirst, type Problem, type World } from './problem.js';
 import { workloadProblems } from './workloads.js';
+import { imageProblems } from './images.js';
 
 export type Rule = (world: World) => readonly Problem[];
 
@@ -40,6 +41,7 @@ export function allRules(local: Rule = () => []): Rule {
     workloads: workloadProblems,
     git: gitProblems,
     hosts: hostProblems,
+    images: imageProblems,
     certificates: certificateRule(),
     peer: local,
   };

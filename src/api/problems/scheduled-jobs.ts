@@ -5,13 +5,14 @@ import { PROJECT_ANNOTATION, SERVICE_LABEL } from '../skein/compose-labels.js';
 import { dueMs, isInService, jobNameOf, runsOf, STARTING_DEADLINE_SECONDS } from '../skein/scheduled-jobs.js';
 import type { CronJob, Job } from '../types/batch-v1.js';
 import { problem, subjectOf, type Problem } from './problem.js';
+import { projectFlags } from '../skein/compose-names.js';
 
 export function scheduledJobProblems(cronJobs: readonly Stored<CronJob>[], all: readonly Stored<Job>[], nowMs: number) {
   const jobs = Map.groupBy(all, (job) => controllerOf(job)?.uid);
   return cronJobs.flatMap((cronJob): Problem[] => {
-    const { uid, annotations, labels } = cronJob.metadata;
+    const { uid, namespace, annotations, labels } = cronJob.metadata;
     const runs = runsOf(cronJob, jobs.get(uid) ?? []);
-    const skein = `skein -p ${annotations?.[PROJECT_ANNOTATION]}`;
+    const skein = `skein ${projectFlags(annotations?.[PROJECT_ANNOTATION] ?? '', namespace)}`;
     const [name, service] = [jobNameOf(cronJob), labels?.[SERVICE_LABEL]];
     // Waiting does not help: the next run may be a day away.
     const common = { about: subjectOf('CronJob', cronJob), severity: 'critical', afterMs: 0 } as const;

@@ -17,3 +17,7 @@ export function objectName(name: string): string {
   const label = /^[a-z]/.test(words) ? words : `x${words}`;
   return label.length <= MAX_NAME ? label : `${label.slice(0, MAX_NAME - 11)}-${shortHash(name)}`;
 }
+
+/** The flags that choose a project, for a command in a message. */
+export const projectFlags = (project: string, namespace: string): string =>
+  `-p ${project}${namespace === objectName(project) ? '' : ` -n ${namespace}`}`;

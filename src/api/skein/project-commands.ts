@@ -2,7 +2,7 @@
 import type { PointCause } from '../storage/points.js';
 
 /** `POST /skein/v1/projects/NAMESPACE/PROJECT/COMMAND` answers with one {@link ProjectMessage} on each line. */
-export const PROJECT_COMMANDS = ['restart', 'stop', 'start', 'rollback', 'rollbackData', 'rewind'] as const;
+export const PROJECT_COMMANDS = ['restart', 'stop', 'start', 'rollback', 'rollbackData', 'rewind', 'update'] as const;
 export type ProjectCommand = (typeof PROJECT_COMMANDS)[number];
 
 export interface ProjectRequest {

@@ -2,7 +2,7 @@
 
 const COMMANDS = [
   ...'up down ps run restart rollback rewind cancel history stop start pull build logs exec'.split(' '),
-  ...'config cp kill rm push version'.split(' '),
+  ...'config cp kill rm push version update outdated top'.split(' '),
 ];
 /** `logs`, `exec` and `run` give the short flags other meanings. */
 const SHORT = new Map([

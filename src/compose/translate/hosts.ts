@@ -13,6 +13,7 @@ import { definitionOf, present, type Draft } from './draft.js';
 import type { Field } from './field.js';
 import { grantedContent } from './mounts.js';
 import { shortHash } from './names.js';
+import { variableOf } from '../read/project.js';
 
 /** Exported manifests keep their access controls under ingress-nginx. */
 const PREFIX = 'nginx.ingress.kubernetes.io/';
@@ -46,7 +47,7 @@ function rangesIn(options: Field): string | undefined {
 /** Returns the name of the Secret with the users. */
 function usersSecret(draft: Draft, field: Field): string {
   const definition = definitionOf(draft.context, 'secrets', field.required(), field);
-  const content = grantedContent(draft, definition, undefined);
+  const content = grantedContent(draft, definition, variableOf(draft.context.project, 'secrets', field.required()));
   const users = usersIn(content.toString());
   // A line may be a password in clear text, so none is quoted.
   const wrong = users.findIndex((user) => !isUsableUser(user));

@@ -12,6 +12,7 @@ import { imageRecord } from './images.js';
 import { IMAGES_ANNOTATION, shortHash, VERSION_ANNOTATION } from './names.js';
 import { templateOf } from '../../api/pod-template.js';
 import { cronJobOf } from './scheduled-jobs.js';
+import { updateNote } from './updates.js';
 
 export interface Workload {
   readonly object: KubeObject;
@@ -110,6 +111,7 @@ export function workloadOf(draft: Draft): Workload {
   const notes = {
     ...annotationsOf(draft, ...members.map((one) => one.service.get('deploy').get('labels'))),
     ...images,
+    ...updateNote(members),
     ...WORKLOAD_MARKS,
   };
   if (isJob) {

@@ -9,6 +9,7 @@ import type { Secret } from '../../api/types/core-v1.js';
 import { registryAuths } from '../../node/kubelet/registry-auth.js';
 import type { Image } from '../../node/runtime/runtime.js';
 import type { BuildDeps, Job } from './job.js';
+import { isRefusedPull, loginAdvice, pullSecretPlaces } from '../../api/skein/registry-logins.js';
 
 export class BaseImages {
   private constructor(
@@ -20,9 +21,10 @@ export class BaseImages {
   static async of(deps: BuildDeps, job: Job): Promise<BaseImages> {
     const { metadata, spec } = job.pod;
     const secrets: Secret[] = [];
-    for (const { name } of spec?.imagePullSecrets ?? []) {
+    const names = spec?.imagePullSecrets?.map(({ name }) => name);
+    for (const { namespace, name } of pullSecretPlaces(metadata.namespace, names)) {
       try {
-        if (name) secrets.push(await deps.client.get(SECRETS, metadata.namespace, name));
+        secrets.push(await deps.client.get(SECRETS, namespace, name));
       } catch (error) {
         if (!isNotFound(error)) throw error;
       }
@@ -49,6 +51,8 @@ export class BaseImages {
     const stopped = new Promise<undefined>((resolve) => signal.addEventListener('abort', () => resolve(undefined)));
     const result = await Promise.race([ensured, stopped]);
     if (result?.ok) return result.image;
-    throw new Error(`cannot get ${reference}: ${result?.message.replace('rpc error: code = Unknown desc = ', '')}`);
+    const message = result?.message.replace('rpc error: code = Unknown desc = ', '') ?? 'the build was stopped';
+    const advice = isRefusedPull(message) ? `\n${loginAdvice(reference, pod.metadata.namespace)}` : '';
+    throw new Error(`cannot get ${reference}: ${message}${advice}`);
   }
 }

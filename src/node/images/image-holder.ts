@@ -22,6 +22,7 @@ import type { Runtime } from '../runtime/runtime.js';
 import { planHolds, usesOf, type Hold } from './hold-plan.js';
 import type { ImageManager } from './image-manager.js';
 import type { Credentials } from './pull-records.js';
+import { pullSecretPlaces } from '../../api/skein/registry-logins.js';
 
 export interface ImageHolderDeps extends ControllerDeps {
   readonly client: Client;
@@ -206,8 +207,8 @@ export class ImageHolder implements Service {
   private async bring(namespace: string, { reference, secrets: names, avoidsRegistry }: Hold) {
     const { client, images, authsOf, hasRoom } = this.deps;
     const secrets: Secret[] = [];
-    for (const name of names)
-      await client.get(SECRETS, namespace, name).then(
+    for (const place of pullSecretPlaces(namespace, names))
+      await client.get(SECRETS, place.namespace, place.name).then(
         (secret) => secrets.push(secret),
         (error: unknown) => (isNotFound(error) ? undefined : Promise.reject(error as Error)),
       );

@@ -24,6 +24,7 @@ import { Master, SERVING } from './haproxy-master.js';
 import { excessWorkers } from './old-workers.js';
 import { HaproxyError, socketSender, update, type Send } from './runtime-api.js';
 import { keepSessionPriority } from './session-priority.js';
+import { backendsIn, type RequestCounts } from './request-counts.js';
 
 export type Checked =
   | { readonly ok: true }
@@ -96,6 +97,14 @@ export class Haproxy {
         await this.deps.command.run('kill', ['-TERM', String(pid)]);
     }
     return pids.length;
+  }
+
+  /** Throws if it does not answer. */
+  async requests(): Promise<RequestCounts> {
+    const [process, csv] = [await this.master.worker(), await this.master.send(conf`show stat -1 2 -1`)];
+    if (process === undefined || process !== (await this.master.worker()))
+      throw new HaproxyError('HAProxy is reloading');
+    return { process, backends: backendsIn(csv) };
   }
 
   /** Where it listens, even while it is too busy to answer; nowhere if it is not running. */

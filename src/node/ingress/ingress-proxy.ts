@@ -23,6 +23,7 @@ import type { ListenPort, Problem, RoutingTable } from './routes.js';
 import type { ProxySettings } from './settings.js';
 import type { EndpointHosts } from '../proxy/host-endpoints.js';
 import { RoutingSources } from './sources.js';
+import { type RequestCounts } from './request-counts.js';
 
 export interface IngressProxyDeps extends SharedWorkDeps {
   readonly hosts?: EndpointHosts;
@@ -104,6 +105,11 @@ export class IngressProxy implements Running {
   async stop(): Promise<void> {
     await this.controller.stop();
     await this.sources.stop();
+  }
+
+  /** Undefined while there is nothing to serve. */
+  async requests(): Promise<RequestCounts | undefined> {
+    return this.active ? this.haproxy.requests() : undefined;
   }
 
   /** The ports that HAProxy listens on; none while there is nothing to serve. */

@@ -47,6 +47,7 @@ import type { SyncSlots } from './sync-slots.js';
 import { VolumeError } from '../../volumes/volume-error.js';
 import type { PodState } from './pod-state.js';
 import { runToResume, type LastRun } from './sleep-record.js';
+import { pullSecretPlaces } from '../../api/skein/registry-logins.js';
 
 /** What a pod needs to know about the machine and the cluster. */
 export interface NodeContext {
@@ -336,10 +337,10 @@ export class ContainerStarter {
 
   private async pullSecrets(pod: Stored<Pod>): Promise<Secret[]> {
     const secrets: Secret[] = [];
-    for (const { name } of pod.spec?.imagePullSecrets ?? []) {
-      if (name === undefined) continue;
+    const names = pod.spec?.imagePullSecrets?.map(({ name }) => name);
+    for (const { namespace, name } of pullSecretPlaces(pod.metadata.namespace, names)) {
       try {
-        const secret = await this.deps.objects.secret(pod.metadata.namespace, name);
+        const secret = await this.deps.objects.secret(namespace, name);
         if (secret) secrets.push(secret);
       } catch (error) {
         this.deps.log.debug('pull secret not read', { resource: SECRETS.resource, name, error: errorText(error) });

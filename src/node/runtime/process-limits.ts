@@ -12,6 +12,8 @@ import { join } from 'node:path';
 import { errorText, type Logger } from '../../base/log.js';
 import { runOrThrow, type Command } from '../../platform/host/command.js';
 import type { Container } from './runtime.js';
+import { type Service } from '../../base/lifecycle.js';
+import { type Runtime } from './runtime.js';
 
 export interface ProcessSettings {
   /** The processes that pods leave to the rest of the machine. */
@@ -112,3 +114,9 @@ export class ProcessLimits {
       await runOrThrow(this.deps.command, 'systemctl', ['set-property', '--runtime', unit, `TasksMax=${limit}`]);
   }
 }
+
+export const limitsOfRunningPods = (limits: ProcessLimits, runtime: Runtime): Service => ({
+  name: 'process-limits',
+  start: async () => limits.adopt(await runtime.list()),
+  stop: () => Promise.resolve(),
+});

@@ -18,7 +18,7 @@ const SHORTEST_S = 60;
 
 const STEPS = {
   2: Array.from({ length: 50 }, (_, i) => 2 ** i),
-  10: Array.from({ length: 7 }, (_, i) => [1, 2, 5].map((digit) => digit * 10 ** (i - 3))).flat(),
+  10: Array.from({ length: 12 }, (_, i) => [1, 2, 5].map((digit) => digit * 10 ** (i - 3))).flat(),
 };
 
 function rangeOf(times: ArrayLike<number>): [from: number, to: number] {
@@ -26,7 +26,11 @@ function rangeOf(times: ArrayLike<number>): [from: number, to: number] {
   return [Math.min(times[0] ?? 0, to - SHORTEST_S), to];
 }
 
-const clockText = (seconds: number): string => new Date(seconds * 1000).toTimeString().slice(0, 8);
+function clockText(seconds: number, spanSeconds: number): string {
+  const date = new Date(seconds * 1000);
+  if (spanSeconds > 2 * 86_400) return date.toLocaleDateString(undefined, { weekday: 'short', day: 'numeric' });
+  return date.toTimeString().slice(0, spanSeconds > 3_600 ? 5 : 8);
+}
 
 export function openChart(
   place: HTMLElement,
@@ -49,10 +53,24 @@ export function openChart(
         y: { range: (_, __, max) => [0, max > 0 ? max * 1.15 : 1] },
       },
       axes: [
-        { ...axis, size: 24, space: 90, values: (_, splits) => splits.map(clockText) },
+        {
+          ...axis,
+          size: 24,
+          space: 90,
+          values: ({ data: [times] }, splits) =>
+            splits.map((one) => clockText(one, rangeOf(times)[1] - rangeOf(times)[0])),
+        },
         { ...axis, size: 62, incrs: STEPS[line.base], values: (_, splits) => splits.map(line.text) },
       ],
-      series: [{}, { label: line.label, stroke: colour, width: 1.5, points: { show: points[0].length < 3 } }],
+      series: [
+        {},
+        {
+          label: line.label,
+          stroke: colour,
+          width: 1.5,
+          points: { show: (points[1] ?? []).filter((one) => one !== null).length < 3 },
+        },
+      ],
     },
     points as unknown as UPlot.AlignedData,
     place,

@@ -43,7 +43,7 @@ interface ChartProps {
   readonly points: Points;
 }
 
-function Chart({ title, now, colour, text, base, points }: ChartProps): JSX.Element {
+export function Chart({ title, now, colour, text, base, points }: ChartProps): JSX.Element {
   const place = useRef<HTMLDivElement>(null);
   const chart = useRef<{ set(points: Points): void; close(): void } | undefined>(undefined);
   const newest = useRef(points);
@@ -60,7 +60,7 @@ function Chart({ title, now, colour, text, base, points }: ChartProps): JSX.Elem
       chart.current = undefined;
     };
   }, []);
-  useEffect(() => chart.current?.set(points), [points[0].length, points[0].at(-1)]);
+  useEffect(() => chart.current?.set(points), [points[0].length, points[0].at(-1), points[1]?.at(-1)]);
   return (
     <figure>
       <figcaption>

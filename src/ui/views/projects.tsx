@@ -5,7 +5,7 @@ import { PROJECT_LABEL } from '../../api/skein/compose-labels.js';
 import type { Component } from '../../api/summaries/applications.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { useObjects } from '../app.js';
-import { PODS } from '../kinds.js';
+import { PODS, CRON_JOBS } from '../kinds.js';
 import { matches } from '../model/filter.js';
 import { Addresses, Applications, RUNNING_COLUMNS, useApplications } from '../parts/applications.js';
 import { Detail, Missing } from '../parts/detail.js';
@@ -26,6 +26,9 @@ import { ProjectVariables } from './project/variables.js';
 import { ProjectVersions } from './project/versions.js';
 import { GitCommit, ProjectGit, useGitReport } from './project/git.js';
 import { useVolumes, VolumeTable } from './volumes.js';
+import { ProjectJobs } from './project/jobs.js';
+import { ProjectUsage } from './project/usage.js';
+import { ProjectImages } from './project/images.js';
 
 interface Named {
   readonly namespace: string;
@@ -72,11 +75,16 @@ function Project({ namespace, project }: Named): JSX.Element {
   const commands = useCommands(namespace);
   const allPods = useObjects(PODS, { namespace }).all.value;
   const pods = allPods.filter(({ metadata }) => metadata.labels?.[PROJECT_LABEL] === project);
+  const cronJobs = useObjects(CRON_JOBS, { namespace }).all.value.filter(
+    ({ metadata }) => metadata.labels?.[PROJECT_LABEL] === project,
+  );
   const found = applications.find((one) => one.project === project);
   const problems = (useProblems().value?.items ?? []).filter(
     ({ about }) =>
       about.namespace === namespace &&
-      found?.components.some(({ kind, name }) => kind === about.kind && name === about.name),
+      // Jobs and certificates are no components, but a project usually has its namespace to itself.
+      (found?.components.some(({ kind, name }) => kind === about.kind && name === about.name) ||
+        ['CronJob', 'Ingress'].includes(about.kind)),
   );
   const report = useGitReport(namespace);
   const git = report?.project === found?.name ? report : undefined;
@@ -129,17 +137,12 @@ function Project({ namespace, project }: Named): JSX.Element {
           {
             id: 'pods',
             title: 'Pods',
-            show: () => (
-              <Table
-                label="Pods"
-                items={pods}
-                columns={POD_COLUMNS.filter(({ title }) => title !== 'Namespace')}
-                keyOf={({ metadata }) => metadata.uid}
-                hrefOf={podHref}
-                empty="It has no pods now."
-              />
-            ),
+            show: () => <ProjectPods pods={pods} />,
           },
+          ...(cronJobs.length > 0
+            ? [{ id: 'jobs', title: 'Jobs', show: () => <ProjectJobs namespace={namespace} cronJobs={cronJobs} /> }]
+            : []),
+          { id: 'usage', title: 'Usage', show: () => <ProjectUsage namespace={namespace} /> },
           ...(git ? [{ id: 'git', title: 'Git', show: () => <ProjectGit of={git} /> }] : []),
           { id: 'volumes', title: 'Volumes', show: () => <ProjectVolumes namespace={namespace} project={project} /> },
           { id: 'log', title: 'Log', show: () => <ProjectLog pods={pods} /> },
@@ -149,12 +152,28 @@ function Project({ namespace, project }: Named): JSX.Element {
             title: 'Versions',
             show: () => <ProjectVersions key={commands.ended} of={found} commands={commands} />,
           },
+          {
+            id: 'images',
+            title: 'Images',
+            show: () => <ProjectImages key={commands.ended} of={found} commands={commands} />,
+          },
           { id: 'backups', title: 'Backups', show: () => <ProjectBackups namespace={namespace} /> },
         ]}
       />
     </Detail>
   );
 }
+
+const ProjectPods = ({ pods }: { readonly pods: readonly Stored<Pod>[] }): JSX.Element => (
+  <Table
+    label="Pods"
+    items={pods}
+    columns={POD_COLUMNS.filter(({ title }) => title !== 'Namespace')}
+    keyOf={({ metadata }) => metadata.uid}
+    hrefOf={podHref}
+    empty="It has no pods now."
+  />
+);
 
 function ProjectVolumes({ namespace, project }: Named): JSX.Element {
   const { volumes, complete } = useVolumes(namespace);

@@ -21,6 +21,8 @@ import { untilPassing, makeCertificate, ProxyBench } from './harness.js';
 import { dnsNetwork } from '../../../src/dns-providers/network.js';
 import { ManualMajority } from '../../simulator/manual-majority.js';
 import { providerSecret, startNameServer, type NameServer } from '../dns-providers/name-server.js';
+import { certificateRule } from '../../../src/api/problems/certificates.js';
+import { type World } from '../../../src/api/problems/problem.js';
 
 const tlsAnswer = (port: number) =>
   new Promise<void>((resolve, reject) => {
@@ -159,6 +161,25 @@ describe('certificates for Ingresses', function () {
     await bench.client.patch(CONFIGMAPS, 'kube-system', 'skein-acme', 'merge', { data });
     await ingress('third', 'third.example.com');
     await untilPassing(() => assert.ok(certificateOf('third').checkHost('third.example.com')));
+  });
+
+  it('are issued for the good names although one has no address and the server refuses another', async () => {
+    await ingress('mixed', 'second.example.com', 'missing.example.com', 'xn--a.example.com');
+    await untilPassing(() => assert.equal(certificateOf('mixed').subjectAltName, 'DNS:second.example.com'));
+    await untilPassing(() => {
+      const list = bench.client.all.bind(bench.client) as World['list'];
+      const problems = certificateRule()({ list, nowMs: Date.now(), missing: [], majority: undefined });
+      const own = problems.filter(({ rule }) => rule === 'CertificateMissing');
+      assert.deepEqual(
+        own.map(({ title }) => title),
+        [
+          'Ingress ns/mixed has no certificate for missing.example.com',
+          'Ingress ns/mixed has no certificate for xn--a.example.com',
+        ],
+      );
+      assert.match(own[0]?.cause ?? '', /does not accept the name: .*(resolve|lookup|DNS)/i);
+      assert.match(own[0]?.remedy ?? '', /^Give the name a DNS record/);
+    });
   });
 
   it('are issued for a wildcard by DNS-01 once a provider allows it and its key is right', async () => {

@@ -9,6 +9,7 @@ import { setAside } from './set-aside.js';
 import { disks, pressure } from './shortages.js';
 import { volumes } from './volumes.js';
 import { workloads } from './workloads.js';
+import { projects } from './projects.js';
 
 export const SUITES: Readonly<Record<string, Suite>> = {
   workloads,
@@ -20,6 +21,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
   membership,
   setAside,
   publishing,
+  projects,
   pressure,
   disks,
   volumes,

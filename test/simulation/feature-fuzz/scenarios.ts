@@ -5,12 +5,12 @@ import { receiverSecret } from '../../../src/api/alerts/receiver.js';
 import { BACKUP_DEFINITIONS } from '../../../src/api/backups/definitions.js';
 import { BACKUPSCHEDULES } from '../../../src/api/backups/resources.js';
 import { conditionOf, PROTECTIONS, STANDBY_READY, type Protection } from '../../../src/api/federation/protection.js';
-import type { KubeObject } from '../../../src/api/object.js';
+import type { KubeObject, Stored } from '../../../src/api/object.js';
 import { isReady } from '../../../src/api/readiness.js';
 import { OCI_MANIFEST } from '../../../src/api/registry/manifest.js';
 import { toConfigMap, UNUSED_SINCE } from '../../../src/api/registry/records.js';
 import * as kinds from '../../../src/api/resource.js';
-import { PROJECT_LABEL, SERVICE_LABEL } from '../../../src/api/skein/compose-labels.js';
+import { PROJECT_LABEL, SERVICE_LABEL, PROJECT_ANNOTATION } from '../../../src/api/skein/compose-labels.js';
 import { DESCRIPTION, MEMBER, networkLabel } from '../../../src/api/skein/compose-networks.js';
 import { isSleeping, SLEEP_AFTER } from '../../../src/api/skein/sleep.js';
 import { noMetrics } from '../../../src/base/metrics.js';
@@ -45,6 +45,15 @@ import { SimNodeCalls } from '../../simulator/sim-node-calls.js';
 import { withSkippedTime } from '../../simulator/sim-node.js';
 import { times } from '../../unit/fuzz/growth.js';
 import { BYSTANDER, CONTAINERS, TENANT, WORKER, type FeatureWorld, type Scenario } from './world.js';
+import { commandRunner, type Exec } from '../../../src/features/jobs/runner.js';
+import { WORD_PREFIX } from '../../../src/api/skein/hidden-words.js';
+import { IN_SERVICE } from '../../../src/api/skein/scheduled-jobs.js';
+import { imageNewsController } from '../../../src/features/images/feature.js';
+import { IMAGES_ANNOTATION } from '../../../src/compose/translate/names.js';
+import { ALERTS_KEY, NEWS, newsIn } from '../../../src/api/skein/image-news.js';
+import { Meter } from '../../../src/features/usage/meter.js';
+import { History } from '../../../src/features/usage/history.js';
+import { type Pod } from '../../../src/api/types/core-v1.js';
 
 const json = (value: object) => Buffer.from(JSON.stringify(value));
 const CLAIM = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Mi' } } };
@@ -227,7 +236,8 @@ const builds = (world: FeatureWorld): Scenario => ({
       {} as never,
     );
     const connect = () => ({ handlers, isOpen: () => true });
-    const [route] = buildRoutes(new SimNodeCalls({ clock, caller: {}, delayMs: () => 1, connect }), world.peer.replica);
+    const routes = buildRoutes(new SimNodeCalls({ clock, caller: {}, delayMs: () => 1, connect }), world.peer.replica);
+    const route = routes.find(({ methods }) => methods.includes('POST'));
     const url = new URL(`https://peer/?namespace=${BYSTANDER}&pod=db`);
     const build = async (mayExec: boolean) =>
       route?.serve({ url, rest: WORKER, response: new EventEmitter(), isAllowed: () => mayExec } as never);
@@ -342,6 +352,91 @@ const shutdown = (world: FeatureWorld): Scenario => ({
   },
 });
 
+const OF_SERVICE = { [PROJECT_LABEL]: 'office', [SERVICE_LABEL]: 'c' };
+
+/** Simulated containers run no commands. */
+function jobs(world: FeatureWorld): Scenario {
+  const ran: string[] = [];
+  const exec: Exec = ({ pod, command }) => Promise.resolve(void ran.push(`${pod} ${command.join(' ')}`));
+  return {
+    feature: () => ({ controller: (deps) => commandRunner(deps, exec) }),
+    async act() {
+      const metadata = (name: string) => ({ namespace: BYSTANDER, name, labels: OF_SERVICE });
+      await world.create(kinds.SECRETS, 'words', {
+        data: { 'job.tick': json({ words: ['date'] }).toString('base64') },
+      });
+      const containers = [{ name: 'c', image: 'i', envFrom: [{ prefix: WORD_PREFIX, secretRef: { name: 'words' } }] }];
+      await world.create(kinds.PODS, '', { metadata: metadata('office'), spec: { containers, nodeName: WORKER } });
+      // The Job's own command must not count.
+      for (const name of ['tick', 'other']) {
+        const spec = {
+          restartPolicy: 'Never',
+          containers: [{ name: 'c', image: 'none', command: ['rm'], args: [name] }],
+        };
+        await world.create(kinds.JOBS, '', {
+          metadata: metadata(name),
+          spec: { managedBy: IN_SERVICE, template: { spec } },
+        });
+      }
+      await world.until('the command has run', () => world.find(kinds.JOBS, 'tick')?.status?.succeeded);
+      assert.deepEqual(ran, ['office date']);
+      for (const [kind, name] of [
+        [kinds.JOBS, 'other'],
+        [kinds.PODS, 'office'],
+      ] as const)
+        await world.finish(world.agent.client.delete(kind, BYSTANDER, name));
+    },
+  };
+}
+
+function images(world: FeatureWorld): Scenario {
+  const registries = () => Promise.resolve({ digestOf: () => Promise.resolve('sha256:b2') });
+  const connectAs = () => Promise.reject(new Error('no service has a schedule'));
+  return {
+    feature: () => ({ controller: (deps) => imageNewsController(deps, connectAs, registries) }),
+    async act() {
+      const records = JSON.stringify({ c: { reference: 'i', id: 'i@sha256:a1' } });
+      const annotations = { [PROJECT_ANNOTATION]: 'office', [IMAGES_ANNOTATION]: records };
+      const template = { metadata: { labels: OF_SERVICE }, spec: { containers: [{ name: 'c', image: 'i' }] } };
+      await world.create(kinds.DEPLOYMENTS, '', {
+        metadata: { namespace: BYSTANDER, name: 'office', labels: OF_SERVICE, annotations },
+        spec: { replicas: 0, selector: { matchLabels: OF_SERVICE }, template },
+      });
+      await world.create(kinds.CONFIGMAPS, '', { metadata: NEWS, data: { [ALERTS_KEY]: 'on' } });
+      const news = () =>
+        newsIn(world.list(kinds.CONFIGMAPS, NEWS.namespace).find(({ metadata }) => metadata.name === NEWS.name));
+      await world.until(
+        'the tag is known to have moved',
+        () => news().get(`${BYSTANDER}.office.c`)?.latest === 'sha256:b2',
+      );
+      await world.finish(world.agent.client.delete(kinds.DEPLOYMENTS, BYSTANDER, 'office'));
+      await world.until('it is forgotten with its service', () => news().size === 0);
+    },
+  };
+}
+
+/** Simulated containers use nothing, so this measures all pods of the cluster as if one node had them. */
+const usage = (world: FeatureWorld): Scenario => ({
+  async act() {
+    const running = { id: 'c', state: 'running', startedAtMs: 0 } as const;
+    const own = { metadata: { namespace: BYSTANDER, name: 'own', labels: OF_SERVICE } };
+    const meter = new Meter({
+      clock: world.federation.clock,
+      runtime: { stats: () => Promise.resolve({ cpuNanoseconds: 0, memoryBytes: 1 }) },
+      pods: () =>
+        [...world.list(kinds.PODS), own].map((pod) => ({
+          pod: pod as Stored<Pod>,
+          containers: [{ ...running, name: pod.metadata.name ?? '' }],
+        })),
+      usedBytes: () => 1,
+      requests: () => Promise.resolve(undefined),
+    });
+    const history = new History();
+    await world.finish(meter.read().then((found) => found.forEach((figures, key) => history.add(key, 1, figures))));
+    assert.deepEqual(history.rows(BYSTANDER, 0).get(`${BYSTANDER}/service/own`), [[1, 0, 1, 0, 0, 0]]);
+  },
+});
+
 export const SCENARIOS = {
   workers,
   alerts,
@@ -349,6 +444,9 @@ export const SCENARIOS = {
   builds,
   points,
   compose,
+  jobs,
+  images,
+  usage,
   sleep,
   registry,
   rebalancing,

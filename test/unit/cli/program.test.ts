@@ -57,6 +57,9 @@ Deploy applications:
   rollout         Manage a rollout
   delete          Delete objects
   image           Make container images available to every node
+  registry        Log in to private registries
+  outdated        List the images whose tags have moved
+  update          Deploy a project's new images
 
 Inspect and debug:
   status          Show peers, roles and the state of the cluster
@@ -64,6 +67,7 @@ Inspect and debug:
   get             Show objects
   describe        Show one or more objects in detail
   logs            Print the logs of a container
+  top             Show what services use, now and in the last week
   exec            Run a command in a container
   history         Show who changed which fields of an object
   undelete        Bring back a deleted namespace with its data
@@ -140,8 +144,11 @@ Options:
   -f, --follow               Stream new log lines
   -p, --previous             Logs of the previous run of the container
   -t, --timestamps           Prefix each line with its timestamp
-  --tail <lines>             Only the last lines; -1 or all for every line (default: "-1")
-  --since <duration>         Only lines newer than this, such as 10s or 5m
+  --tail <lines>             Only the last lines; -1 or all for every line. -n with a number means the same (default:
+                             "-1")
+  --since <time>             Only lines from then on: 5m, 2d, 03:00, yesterday, "2027-01-31 03:00" or RFC 3339
+  --until <time>             Only lines until then
+  --index <number>           For one service: only this replica, counted from 1
   --no-log-prefix            For services: do not name the replica in each line
   --no-color                 For services: do not color the names
   -h, --help                 Show help

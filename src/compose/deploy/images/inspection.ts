@@ -25,6 +25,7 @@ import { containersOf, serviceOf, templateOf } from '../plans/changes.js';
 import { rejectionText } from '../operation/progress.js';
 import { type ProjectClient } from '../project-client.js';
 import { DeployError, PullError, type Environment } from '../environment.js';
+import { isRefusedPull, loginAdvice, registryOf } from '../../../api/skein/registry-logins.js';
 
 /** A pod that an interrupted `up` left behind ends after this. The next inspection then deletes it. */
 const DEADLINE_SECONDS = 3_600;
@@ -174,7 +175,11 @@ export function knownAfter(
 export function pushAdvice(outcome: Outcome, reference: string, namespace: string): string {
   const isUnpulled = outcome.type === 'failed' && outcome.isUnpulled;
   if (!isUnpulled || reference.startsWith(`${CLUSTER_REGISTRY}/`)) return '';
+  // Docker Hub refuses a name that it lacks too, which is what an image of the user's own Docker has.
+  const login = isRefusedPull(outcome.text) ? `\n${printable(loginAdvice(reference, namespace))}` : '';
+  if (login && registryOf(reference) !== 'docker.io') return login;
   return (
+    login +
     '\nIf only your Docker has the image, give its service a build section, ' +
     `or run skein image push ${printable(reference)} -n ${namespace} and use the name that this prints.`
   );
@@ -199,9 +204,10 @@ function failureOf({ wish, isUnchanged }: Inspection, outcome: Outcome, node: st
     return unreadError(wish, `no node takes it. Run this again when one can: ${outcome.refusal ?? 'timed out'}`);
   const text = outcome.type === 'failed' ? outcome.text : `timed out while ${reference} is being pulled`;
   const mayPass = outcome.type !== 'failed' || outcome.isUnpulled;
-  const advice = isUnchanged
-    ? '\nThat is the image that the service has had. To get the one that its tag names now, run skein up --pull.'
-    : pushAdvice(outcome, reference, namespace);
+  const advice =
+    isUnchanged && !isRefusedPull(text)
+      ? '\nThat is the image that the service has had. To get the one that its tag names now, run skein up --pull.'
+      : pushAdvice(outcome, reference, namespace);
   return new (mayPass ? PullError : DeployError)(`${service}: ${printable(text)}${advice}\nNothing was changed.`);
 }
 

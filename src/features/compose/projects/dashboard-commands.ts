@@ -14,6 +14,7 @@ import type { RouteCall } from '../../../control/apiserver/http/routes.js';
 import type { ConnectAs } from './own-api.js';
 import type { Random } from '../../../base/random.js';
 import type { Caller } from './operation-calls.js';
+import { update } from '../../../compose/deploy/images/update.js';
 
 /** The default of the commands' `--timeout`. */
 const TIMEOUT_MS = 5 * 60_000;
@@ -34,6 +35,7 @@ async function carryOut(
   const to = query.has('to') ? Number(query.get('to')) : undefined;
   // The user has agreed to the dry run, and no operation has come since.
   const approve = () => Promise.resolve();
+  if (command === 'update') return update(session, { ...options, services: [] });
   if (command === 'rollback') return rollback(session, { ...options, to });
   if (command === 'rollbackData') return rollback(session, { ...options, to, approveData: approve });
   if (command === 'rewind') return rewind(session, { ...options, volumes: [], to: { pointMs: to ?? 0 }, approve });

@@ -32,6 +32,7 @@ import type { ObjectLookup } from '../../../security/authz/followed.js';
 import type { NodePods } from '../../../security/authz/node/node-pods.js';
 import { podReferences } from '../../../api/pod-references.js';
 import { homesOfSnapshot, ofVolume, VOLUME_LEASE_NAMESPACE, volumeOfLease, type Assignments } from './assignments.js';
+import { pullSecretPlaces } from '../../../api/skein/registry-logins.js';
 
 export interface ScopeSources {
   readonly lookup: ObjectLookup;
@@ -103,6 +104,7 @@ export class WorkerScope {
       if (!object) absent++;
       return object;
     };
+    for (const place of pullSecretPlaces(namespace ?? '')) this.add(SECRETS, place.namespace, place.name);
     for (const name of secrets) follow(SECRETS, name);
     for (const name of configMaps) follow(CONFIGMAPS, name);
     for (const name of claims) {

@@ -22,6 +22,7 @@ import { fullName, parseReference, shortName } from './references.js';
 import type { Credentials } from './registry/client.js';
 import type { Downloader, RegistrySettings } from './registry/download.js';
 import { SNAPSHOTTER, unpack } from './unpacking.js';
+import { CERTS_DIRECTORIES } from './registry/endpoints.js';
 
 interface ImageRecord {
   readonly name: string;
@@ -41,8 +42,6 @@ export interface UsedImage {
 const LEASE_MS = 24 * 3_600_000;
 /** Images whose descriptions are remembered. */
 const MAX_KNOWN = 500;
-
-const CERTS_DIRECTORIES = ['/etc/containerd/certs.d', '/etc/docker/certs.d'];
 
 export class ContainerdImages {
   readonly content: Content;

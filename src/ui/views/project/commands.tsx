@@ -15,6 +15,7 @@ const ACTIONS = {
   restart: ['Restart', 'Its services get new containers with the settings that are deployed. Volumes are kept.'],
   stop: ['Stop', 'Its containers are removed, and it does not answer until you start it. Volumes are kept.'],
   start: ['Start', 'Its stopped services start in the order of their dependencies.'],
+  update: ['Update', 'Its services get the images that their tags name now. This is what would change:'],
   rollback: ['Roll back', 'This is what would change:'],
   rollbackData: ['Roll back with data', `${REWINDS} This is what would change:`],
   rewind: ['Rewind', `${REWINDS} This is what would be discarded:`],

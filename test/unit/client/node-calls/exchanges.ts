@@ -318,6 +318,13 @@ export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
     request: { line: 'GET /podLogs?namespace=shop&labelSelector=app%3Dweb&tailLines=10&follow=true' },
     ...streams('a line\n'),
   },
+  'usage.read': {
+    parameters: { namespace: 'shop', sinceMs: 5 },
+    request: { line: 'POST /skein/v1/usage', body: '{"namespace":"shop","sinceMs":5}' },
+    ...answers(
+      '{"series":[{"key":"shop/service/web","rows":[[2,1.5,1024,0,7,0]],"now":{"cpu":0.1,"memory":1024,"disk":0}}]}',
+    ),
+  },
   'worker.upgradeState': { parameters: {}, request: { line: 'GET /skein/v1/upgrade' }, ...answers('{"build":"b"}') },
   'worker.upgrade': {
     parameters: { sha256: SHA256, from: 'n1' },

@@ -211,8 +211,10 @@ async function loadFor(ca: string | undefined) {
   if (configured) return library;
   configured = true;
   axios.defaults.timeout = TIMEOUT_MS;
-  // Otherwise the library silently sleeps through `Retry-After`, which can be days. The controller schedules retries.
-  Object.assign((axios.defaults as { acmeSettings?: object }).acmeSettings ?? {}, { retryMaxAttempts: 0 });
+  // The library's handlers only retry. They sleep through `Retry-After`, which can be days, and crash if a server does
+  // not answer, which hides the reason. The controller schedules retries.
+  axios.interceptors.request.clear();
+  axios.interceptors.response.clear();
   const rejectIfLimited = (response: AxiosResponse | undefined) => {
     const retryAfter: unknown = response?.headers['retry-after'];
     if (!response || ![429, 503].includes(response.status) || typeof retryAfter !== 'string') return;

@@ -18,6 +18,7 @@ import { displayName, identityOf, isCustom, isOfKind, objectKey, RESOURCEQUOTAS 
 import { createItem } from '../objects/restore.js';
 import { exceededQuotas, missingCapacity } from './capacity.js';
 import { podGroupOf, type PodGroup } from './pods.js';
+import { LOGINS } from '../../../../api/skein/registry-logins.js';
 
 const DRY_RUN = { dryRun: true };
 
@@ -70,7 +71,7 @@ function pullSecretsOf(groups: readonly PodGroup[], items: readonly Item[]): str
   const users = [...groups.map(({ pod }) => pod.spec), ...accounts];
   const names = new Set(
     users.flatMap((one) => (Array.isArray(one?.imagePullSecrets) ? one.imagePullSecrets : [])).map((one) => one?.name),
-  );
+  ).add(LOGINS);
   return items.flatMap(({ kind, object }) => {
     const text =
       kind === kinds.SECRETS && names.has(object.metadata.name) && (object as Secret).data?.['.dockerconfigjson'];

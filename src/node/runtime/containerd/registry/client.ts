@@ -70,6 +70,28 @@ export class RegistryClient {
     });
   }
 
+  /** The digest that a tag names now. */
+  async resolve(tag: string): Promise<string> {
+    let announced: string | undefined;
+    const text = await this.manifest(tag, (digest) => {
+      announced = digest;
+      return Promise.resolve(new Uint8Array());
+    });
+    return announced ?? digestOf(text);
+  }
+
+  /** Whether the registry accepts the credentials, as `docker login` asks it. The reference needs no repository. */
+  accepts(): Promise<boolean> {
+    return this.fromAny('resolve', async (endpoint) => {
+      const response = await this.request(endpoint, 'GET', '', {}, false).catch((error: unknown) => {
+        if (!(error instanceof PullError) || !error.kind.denied) throw error;
+      });
+      if (response && ![200, 401, 403].includes(response.status)) throw await this.refusal(endpoint, response);
+      response?.message.destroy();
+      return response?.status === 200;
+    });
+  }
+
   /**
    * Yields exactly `size` bytes. Nothing is requested until the first read. An interrupted download resumes where it
    * stopped.
@@ -175,7 +197,8 @@ export class RegistryClient {
     }
     const service = fields.get('service');
     if (service !== undefined) url.searchParams.set('service', service);
-    url.searchParams.set('scope', fields.get('scope') ?? `repository:${reference.repository}:pull`);
+    if (reference.repository !== '')
+      url.searchParams.set('scope', fields.get('scope') ?? `repository:${reference.repository}:pull`);
     const { transport } = this.deps;
     // A registry on loopback may have any certificate; that does not extend to a token service elsewhere.
     const tls = endpoint.isGuess && !isLocal ? { ...endpoint.tls, skipVerify: false } : endpoint.tls;
@@ -185,6 +208,7 @@ export class RegistryClient {
       response.message.destroy();
       throw new PullError(`pull access denied: ${url.host} answered ${response.status}`, {
         transient: response.status >= 500,
+        denied: response.status === 401 || response.status === 403,
       });
     }
     const reply = parseObject(await transport.read(response, url.host, MAX_REPLY_BYTES));

@@ -10,6 +10,8 @@ import * as z from 'zod';
 import { errorText } from '../../../../base/log.js';
 import { RuntimeError } from '../../runtime.js';
 
+export const CERTS_DIRECTORIES = ['/etc/containerd/certs.d', '/etc/docker/certs.d'];
+
 export interface TlsFiles {
   /** Trusted in addition to the machine's CAs. */
   readonly authorities: readonly string[];

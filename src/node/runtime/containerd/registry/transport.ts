@@ -40,7 +40,7 @@ export interface Response {
 export class PullError extends RuntimeError {
   constructor(
     message: string,
-    readonly kind: { readonly transient?: boolean; readonly unreachable?: boolean } = {},
+    readonly kind: { readonly transient?: boolean; readonly unreachable?: boolean; readonly denied?: boolean } = {},
   ) {
     super('ERR_IMAGE_PULL', message);
   }
