@@ -144,8 +144,10 @@ const everyday = /EVERYDAY =\s+'([^']+)'/.exec(readFileSync(join(source, 'cli/ev
 const onlyEveryday = {
   name: 'only-everyday',
   setup({ onLoad, onResolve }) {
-    onResolve({ filter: /^\.\/commands\// }, ({ path }) =>
-      everyday.includes(basename(path, '.js')) ? undefined : { path, namespace: 'empty' },
+    onResolve({ filter: /^\.\/commands\// }, ({ path, importer }) =>
+      basename(importer) !== 'program.ts' || everyday.includes(basename(path, '.js'))
+        ? undefined
+        : { path, namespace: 'empty' },
     );
     onLoad({ filter: /\/(yaml|web-sockets)\.ts$/ }, ({ path }) => ({
       contents: readFileSync(path, 'utf8').replaceAll('createRequire(import.meta.url)', 'require'),

@@ -148,11 +148,13 @@ describe("a project's page", function () {
     const token = (await kubectl('create token viewer')).trim();
     const { page: viewer } = await browser.page();
     await viewer.goto(new URL(`/ui/#token=${token}&/projects/my-blog/my-blog`, page.url()).href);
-    for (const name of ['Variables', 'Versions', 'Backups']) {
+    for (const name of ['Variables', 'Backups']) {
       await viewer.getByRole('tab', { name }).click();
       await viewer.getByRole('tabpanel', { name }).getByText('You may not see or do this.').waitFor();
     }
-    assert.equal(await viewer.getByRole('button', { name: /Restart|Stop|Roll back/ }).count(), 0);
+    await viewer.getByRole('tab', { name: 'Versions' }).click();
+    await viewer.getByRole('list', { name: 'Versions' }).getByText('deployed', { exact: true }).waitFor();
+    assert.equal(await viewer.getByRole('button', { name: /Restart|Stop|Roll back|Rewind/ }).count(), 0);
     await viewer.context().close();
   });
 

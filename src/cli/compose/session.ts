@@ -62,7 +62,9 @@ export function sourceOf(
         ),
       ),
     build: async (builds) =>
-      (await import('./images.js')).buildImages(builds, { project, deployed, flags: choices }, context),
+      builds.length === 0
+        ? new Map()
+        : (await import('./images.js')).buildImages(builds, { project, deployed, flags: choices }, context),
   };
 }
 

@@ -6,9 +6,11 @@ import type { PointSummary, ProjectHistory, VersionSummary } from '../../../api/
 import { CAUSE_TEXTS, pointText } from '../../../api/storage/points.js';
 import type { Application } from '../../../api/summaries/applications.js';
 import { useApp } from '../../app.js';
+import { DEPLOYMENTS } from '../../kinds.js';
 import { readHistory } from '../../net/project-commands.js';
 import { Failure } from '../../parts/failure.js';
 import { Ago, Dim, Facts, LocalTime, State } from '../../parts/small.js';
+import { useAllowed } from '../../parts/use-allowed.js';
 import type { Polled } from '../../parts/use-polled.js';
 import { isBusy, type Commands } from './commands.js';
 
@@ -30,7 +32,14 @@ const When = ({ at }: { readonly at: string }): JSX.Element => (
   </>
 );
 
-function Version({ version, of, commands }: Props & { readonly version: VersionSummary }): JSX.Element {
+type EntryProps = Props & { readonly mayOperate: boolean };
+
+function Version({
+  version,
+  of,
+  commands,
+  mayOperate,
+}: EntryProps & { readonly version: VersionSummary }): JSX.Element {
   const { number, time, outcome, author, commit, subject, failure, isDeployed, hasData, services } = version;
   return (
     <li class="card report">
@@ -49,7 +58,7 @@ function Version({ version, of, commands }: Props & { readonly version: VersionS
           <State tone="bad">{outcome === 'Undone' ? 'failed, taken back' : 'failed'}</State>
         ) : undefined}
         {outcome === 'Deployed' && isDeployed ? <State tone="good">deployed</State> : undefined}
-        {hasData ? (
+        {hasData && mayOperate ? (
           <button
             type="button"
             class="end"
@@ -70,7 +79,8 @@ function Point({
   point: { atMs, cause, volumes },
   of,
   commands,
-}: Props & { readonly point: PointSummary }): JSX.Element {
+  mayOperate,
+}: EntryProps & { readonly point: PointSummary }): JSX.Element {
   return (
     <li class="card report">
       <div class="bar">
@@ -78,14 +88,16 @@ function Point({
         <span>
           Point of {volumes.join(', ')}, {CAUSE_TEXTS[cause]}
         </span>
-        <button
-          type="button"
-          class="end"
-          disabled={isBusy(commands.run)}
-          onClick={() => void commands.begin('rewind', of.name, atMs)}
-        >
-          Rewind the data
-        </button>
+        {mayOperate ? (
+          <button
+            type="button"
+            class="end"
+            disabled={isBusy(commands.run)}
+            onClick={() => void commands.begin('rewind', of.name, atMs)}
+          >
+            Rewind the data
+          </button>
+        ) : undefined}
       </div>
     </li>
   );
@@ -101,12 +113,13 @@ export function ProjectVersions(props: Props): JSX.Element {
       (error: Error) => setAnswer({ failure: error }),
     );
   }, [namespace, name]);
+  const shared = { ...props, mayOperate: useAllowed('patch', DEPLOYMENTS, namespace) };
   if (failure) return <Failure failure={failure} />;
   const { versions = [], points = [], notes = [] } = history ?? {};
   // The time of a version is rounded down, and its point comes before it.
   const entries = [
-    ...versions.map((one, at) => [Date.parse(one.time) + 999, <Version key={at} version={one} {...props} />] as const),
-    ...points.map((one) => [one.atMs, <Point key={one.atMs} point={one} {...props} />] as const),
+    ...versions.map((one, at) => [Date.parse(one.time) + 999, <Version key={at} version={one} {...shared} />] as const),
+    ...points.map((one) => [one.atMs, <Point key={one.atMs} point={one} {...shared} />] as const),
   ].sort(([a], [b]) => b - a);
   if (entries.length === 0) return <div class="empty">{history ? 'No version is recorded yet.' : 'Loading …'}</div>;
   return (
