@@ -44,7 +44,9 @@ async function use(world: ProjectWorld, next: () => number, hasData: boolean): P
   }
 }
 
-async function disturb(world: ProjectWorld): Promise<void> {
+/** Resolves with the commands that it has typed on both sides of a partition. */
+async function disturb(world: ProjectWorld, next: () => number): Promise<Promise<unknown>[]> {
+  const typed: Promise<unknown>[] = [];
   const { random, clock } = world;
   const { sim } = world.cluster;
   for (let left = 1 + random.int(3); left > 0; left--) {
@@ -55,10 +57,17 @@ async function disturb(world: ProjectWorld): Promise<void> {
     if (isKilled) peer.crash();
     else sim.network.partition([[peer.id], sim.peers.filter((one) => one !== peer).map(({ id }) => id)]);
     await clock.sleep(random.int(isKilled ? 15_000 : 50_000));
+    if (!isKilled && random.int(3) > 0) {
+      const at = sim.peers.indexOf(peer);
+      await clock.sleep(60_000);
+      for (const side of [at, (at + 1) % 3]) typed.push(world.type(side, { number: next() }));
+      await clock.sleep(random.int(30_000));
+    }
     world.note('it is back');
     sim.network.heal();
     if (!peer.isUp) await peer.start();
   }
+  return typed;
 }
 
 function checkReport(world: ProjectWorld, { command, isOk, text, work }: Result): void {
@@ -83,8 +92,11 @@ async function runHistory(seed: number): Promise<string> {
   // Claims that both sides create are a conflict of their own.
   for (const _ of hasData ? [1, 2] : []) assert.ok((await sim.until(world.type(0, { number: ++number }))).isOk);
   const commands = Promise.all([1, 2].map(() => use(world, () => ++number, hasData)));
-  await sim.until(disturb(world), 600_000);
-  const { images, status, versions } = await mended(world, commands);
+  const typed = await sim.until(
+    disturb(world, () => ++number),
+    600_000,
+  );
+  const { images, status, versions } = await mended(world, Promise.all([commands, ...typed]));
   for (const result of world.results) checkReport(world, result);
   assert.ok(world.isOfOneInstant, 'the volumes are of different instants');
   for (const { size } of world.rewound.values()) assert.notEqual(size, 1, 'one volume alone is rewound');

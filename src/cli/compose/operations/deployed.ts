@@ -14,7 +14,7 @@ import type { Project } from '../../../compose/read/project.js';
 import { child, isEntries } from '../../../compose/read/tree.js';
 import { WORKLOADS } from '../../../compose/translate/kinds.js';
 import { objectName, ONE_OFF_LABEL } from '../../../compose/translate/names.js';
-import { connect } from '../../connection.js';
+import { connect, type Connected } from '../../connection.js';
 import type { CliContext } from '../../context.js';
 import { CliError, UsageError } from '../../failure.js';
 import { printable } from '../../printers/printable.js';
@@ -70,9 +70,14 @@ export class DeployedProject {
   }
 }
 
-async function open(name: string, flags: ProjectFlags, context: CliContext): Promise<DeployedProject> {
+async function open(
+  name: string,
+  flags: ProjectFlags,
+  context: CliContext,
+  connected?: Connected,
+): Promise<DeployedProject> {
   const namespace = namespaceOf(flags, name);
-  const { client: http } = await connect(flags, context);
+  const { client: http } = connected ?? (await connect(flags, context));
   return new DeployedProject(http, new ProjectClient(http, context.clock, name, namespace));
 }
 
@@ -97,8 +102,7 @@ export function servicesHere(context: CliContext): string[] {
   return [...(isEntries(enabled) ? enabled.keys() : []), ...project.disabled.keys()].sort();
 }
 
-async function isPod(name: string, flags: ProjectFlags, context: CliContext): Promise<boolean> {
-  const { client, namespace } = await connect(flags, context);
+function isPod(name: string, flags: ProjectFlags, { client, namespace }: Connected): Promise<boolean> {
   return client.get(PODS, flags.namespace ?? namespace, name).then(
     () => true,
     (error: unknown) => (isNotFound(error) || isForbidden(error) ? false : Promise.reject(error as Error)),
@@ -119,15 +123,14 @@ export async function projectMeant(
   if (!project) return undefined;
   if (project instanceof CliError) {
     if (name === undefined) throw project;
-    if (await isPod(name, flags, context)) return undefined;
+    if (await isPod(name, flags, await connect(flags, context))) return undefined;
     context.stderr.write(
       `Warning: the Compose project here cannot be read, so no service is known: ${project.message}\n`,
     );
     return undefined;
   }
-  if (name !== undefined) {
-    const isService = child(child(project.model, 'services'), name) !== undefined || project.disabled.has(name);
-    if (!isService || (await isPod(name, flags, context))) return undefined;
-  }
-  return open(project.name, flags, context);
+  if (name === undefined) return open(project.name, flags, context);
+  if (child(child(project.model, 'services'), name) === undefined && !project.disabled.has(name)) return undefined;
+  const connected = await connect(flags, context);
+  return (await isPod(name, flags, connected)) ? undefined : open(project.name, flags, context, connected);
 }
