@@ -137,7 +137,13 @@ async function run(key: string, command: readonly string[], flags: Flags, contex
   // Standard output belongs to the command.
   const quiet = { ...context, stdout: context.stderr };
   const { deployed, session } = await openSession(flags, quiet, project);
-  const source = sourceOf(project, deployed, quiet, { storageClass: flags.storageClass }, { build: flags.build });
+  const source = sourceOf(
+    project,
+    deployed,
+    quiet,
+    { storageClass: flags.storageClass, oneOff: key },
+    { build: flags.build },
+  );
   const { client } = deployed;
   if (flags.useAliases && containerNamesOf((await client.running()).filter(isWorkload)).includes(objectName(key)))
     throw new CliError(

@@ -78,6 +78,17 @@ export function dependenciesOf(service: Field, context: Context): Dependency[] {
   });
 }
 
+/** Whether a command that is for one service starts this one too. */
+export function mayStart(key: string, context: Context): boolean {
+  const services = context.root.get('services');
+  const { oneOff } = context.options;
+  // Services that share a pod start together.
+  if (oneOff === undefined || services.entries().some(([, service]) => networkOwnerOf(service, context))) return true;
+  const needed = new Set([oneOff]);
+  for (const name of needed) for (const { service } of dependenciesOf(services.get(name), context)) needed.add(service);
+  return needed.has(key);
+}
+
 /** Each service after those that it depends on. */
 export function startOrder(dependencies: ReadonlyMap<string, readonly Dependency[]>, services: Field): string[] {
   const order = new Set<string>();

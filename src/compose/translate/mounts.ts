@@ -5,7 +5,7 @@ import { quote } from '../problems.js';
 import { variableOf } from '../read/project.js';
 import { attach, isMounted, type Placement, type Source } from './attach.js';
 import { addEmptyDirectories, addInnerVolumes, bindMount, noteBackup, noteHostPath } from './binds.js';
-import { donorsOf } from './dependencies.js';
+import { donorsOf, mayStart } from './dependencies.js';
 import { addStandIn, isSocketMount, socketMountsOf } from './docker-socket.js';
 import { definitionOf, present, type Context, type Draft } from './draft.js';
 import { bytesOf, type Field } from './field.js';
@@ -91,12 +91,13 @@ function volumeMount(draft: Draft, mount: Field, placement: Placement): void {
   if (source.hostPath) noteBackup(draft, name, volume.get('x-skein'), { ...placement, ...present({ readOnly }) });
 }
 
-export function grantedContent({ context }: Draft, definition: Field, value: string | undefined): Buffer {
+export function grantedContent({ context, key }: Draft, definition: Field, value: string | undefined): Buffer {
   if (definition.get('file').isSet)
     return readContent(context, definition.get('file').required(), definition.get('file'));
   const variable = definition.get('environment').text();
   const text = variable === undefined ? definition.get('content').text() : value;
   if (text !== undefined) return Buffer.from(text);
+  if (variable !== undefined && !mayStart(key, context)) return Buffer.of();
   throw definition.error(
     variable === undefined ? 'it needs file, environment, content or external' : `the variable ${variable} is not set`,
   );

@@ -65,4 +65,6 @@ export interface TranslateOptions {
   /** The objects are printed as manifests, perhaps for another Kubernetes, so they show commands and labels. */
   readonly isExported?: boolean;
   readonly isDryRun?: boolean;
+  /** `run` starts only this service and those that it depends on, so the others need no variables for their secrets. */
+  readonly oneOff?: string;
 }

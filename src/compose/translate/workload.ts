@@ -78,7 +78,10 @@ function withoutPreference({ affinity, ...pod }: PodSpec): PodSpec {
  * A preference for a machine is never the only reason to replace a pod. A user who may not list the nodes has none to
  * give until the first pod runs.
  */
-function podTemplate({ pod, labels, podLabels, context }: Draft, annotations: Record<string, string>) {
+function podTemplate(
+  { pod, labels, podLabels, context }: Pick<Draft, 'pod' | 'labels' | 'podLabels' | 'context'>,
+  annotations: Record<string, string>,
+) {
   const versionOf = (spec: PodSpec) => shortHash([annotations, spec, ...Object.keys(podLabels).sort()]);
   const plain = withoutPreference(pod);
   const plainVersion = versionOf(plain);
@@ -88,6 +91,19 @@ function podTemplate({ pod, labels, podLabels, context }: Draft, annotations: Re
   const spec = isDeployed ? plain : pod;
   const version = { [VERSION_ANNOTATION]: versionOf(spec) };
   return { metadata: { labels: { ...labels, ...podLabels }, annotations: { ...annotations, ...version } }, spec };
+}
+
+/** Scaling a single pod up is no reason to replace it, so it keeps its patience with a lost machine until it changes. */
+function scaledTemplate(draft: Draft, annotations: Record<string, string>) {
+  const { pod, labels, podLabels, context, run } = draft;
+  if (run.replicas > 1 && !pod.tolerations) {
+    const single = { pod: { ...pod, tolerations: patientTolerations() }, labels, podLabels, context };
+    const template = podTemplate(single, annotations);
+    const version = template.metadata.annotations[VERSION_ANNOTATION];
+    const isDeployed = (one: KubeObject) => templateOf(one)?.metadata?.annotations?.[VERSION_ANNOTATION] === version;
+    if (context.options.existing?.some(isDeployed)) return template;
+  }
+  return podTemplate(draft, annotations);
 }
 
 export function workloadOf(draft: Draft): Workload {
@@ -105,7 +121,7 @@ export function workloadOf(draft: Draft): Workload {
   const stopsFirst = !isJob && mustStopFirst(draft);
   // Nothing fences such a pod, so it goes on working on a machine that is only cut off.
   if (!isJob && mode !== 'global' && !stopsFirst && isSingleton(draft)) draft.pod.tolerations = patientTolerations();
-  const template = podTemplate(draft, { ...annotationsOf(draft, ...written), ...draft.podAnnotations });
+  const template = scaledTemplate(draft, { ...annotationsOf(draft, ...written), ...draft.podAnnotations });
   const records = members.flatMap(({ key, image }) => (image ? [[key, imageRecord(image)] as const] : []));
   const images = { [IMAGES_ANNOTATION]: JSON.stringify(Object.fromEntries(records)) };
   const notes = {

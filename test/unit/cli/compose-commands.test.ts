@@ -124,6 +124,24 @@ describe("a build that uses another service's image", () => {
   });
 });
 
+describe('the translation of a project', () => {
+  it('lets a one-off container start without the secrets of services that it does not need', () => {
+    const file = `services: {db: {image: db, secrets: [key]}, web: {image: web, depends_on: [db]}, tool: {image: tool}}
+secrets: {key: {environment: UNSET}}`;
+    assert.equal(translated(file, {}, { oneOff: 'tool' }).translation.services.length, 3);
+    for (const options of [{}, { oneOff: 'db' }, { oneOff: 'web' }])
+      assert.throws(() => translated(file, {}, options), /the variable UNSET is not set/);
+  });
+
+  it('keeps the pod of a single worker when more are added', () => {
+    const worker = (fields: string, existing: Json[] = []): Json =>
+      translated(`services: {worker: {${fields}}}`, {}, { existing }).workload('worker');
+    const single = worker('image: a');
+    assert.deepEqual(worker('image: a, scale: 2', [single]).spec.template, single.spec.template);
+    assert.equal(worker('image: b, scale: 2', [single]).spec.template.spec.tolerations, undefined);
+  });
+});
+
 describe('the archives of skein cp', () => {
   const { at, write } = useDirectory();
   function archiveOf(...headers: (Partial<Header> & { name: string })[]): Readable {
