@@ -1,5 +1,5 @@
 /** `skein config`: checks a Compose project, and prints it as one file. It needs no cluster. */
-import { writeFileSync } from 'node:fs';
+import { chmodSync, statSync, writeFileSync } from 'node:fs';
 import { Option, type Command } from 'commander';
 import { stringify } from 'yaml';
 import type { Project } from '../../compose/read/project.js';
@@ -51,6 +51,12 @@ export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command).action((services: string[], flags: Flags) => config(services, flags, context));
 }
 
+/** The text has the project's passwords, and a file that exists would keep its mode. */
+function writePrivately(file: string, text: string): void {
+  if (statSync(file, { throwIfNoEntry: false })?.isFile()) chmodSync(file, 0o600);
+  writeFileSync(file, text, { mode: 0o600 });
+}
+
 function config(services: readonly string[], flags: Flags, context: CliContext): void {
   const warnings = new Warnings();
   const project = projectWith(services, flags, context, warnings.add);
@@ -70,7 +76,6 @@ function config(services: readonly string[], flags: Flags, context: CliContext):
       : stringify(file, { lineWidth: 0, version: '1.1' });
   });
   const { output } = flags;
-  // It has the project's passwords.
-  if (output) explained(() => writeFileSync(output, text, { mode: 0o600 }));
+  if (output) explained(() => writePrivately(output, text));
   else context.stdout.write(text);
 }

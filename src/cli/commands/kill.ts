@@ -40,7 +40,8 @@ export function configure(command: Command, context: CliContext): void {
 }
 
 async function send(deployed: DeployedProject, flags: Flags & { services: readonly string[] }, context: CliContext) {
-  const known = containerNamesOf(await deployed.workloads(flags.services));
+  // A signal that makes a server reload would end a scheduled run, so such a service must be named.
+  const known = containerNamesOf((await deployed.workloads(flags.services)).filter(({ kind }) => kind !== 'CronJob'));
   const names = flags.services.length > 0 ? flags.services.map(objectName) : known;
   const targets = inOrder(await deployed.client.pods())
     .filter((pod) => !isOneOff(pod))

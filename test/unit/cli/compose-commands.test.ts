@@ -65,6 +65,7 @@ networks: {back: }`,
   it('prints a file that is deployed as the project is', async () => {
     const objectsOf = async (file: string) =>
       (await skein(['-f', at(file), '--profile', 'tools', 'up', '--dry-run'])).out;
+    writeFileSync(at('one.yaml'), '', { mode: 0o644 });
     for (const format of ['yaml', 'json']) {
       assert.equal((await config('--profile', 'tools', '--format', format, '-o', at('one.yaml'))).code, 0);
       assert.match(await objectsOf('one.yaml'), /image: web:2/);
@@ -247,6 +248,14 @@ describe("Docker Compose's commands in a cluster", function () {
     assert.deepEqual(await running(), []);
     assert.ok((await names(SECRETS)).some((name) => name.startsWith('shop.version.')));
     assert.match((await cli('rm -f nope')).err, /is not up/);
+  });
+
+  it('rm leaves a schedule that is not stopped', async () => {
+    write({ report: { image: 'report:1', 'x-skein': { schedule: '0 3 * * *' } } });
+    await must('up');
+    assert.match(await must('rm -f'), /No stopped containers/);
+    await must('stop');
+    assert.match(await must('rm -f'), /cronjob\/report deleted/);
   });
 
   for (const [line, seconds] of [

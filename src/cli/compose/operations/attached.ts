@@ -120,7 +120,8 @@ export async function upUntilExit(deployment: Deployment, flags: AttachFlags, co
   const { session, source, request, deployed } = deployment;
   const { client, clock } = session;
   const observed = await observe(client);
-  const plans = neededIn(source.translate(observed), request).filter(
+  const all = neededIn(source.translate(observed), request);
+  const plans = all.filter(
     ({ workload }) => workload.kind !== 'CronJob' && (workload.spec as { replicas?: number }).replicas !== 0,
   );
   const names = plans.flatMap(({ workload }) => containersOf(workload).map(({ name }) => name));
@@ -175,7 +176,7 @@ export async function upUntilExit(deployment: Deployment, flags: AttachFlags, co
       isStopping = true;
       stopListening?.();
       context.stdout.write('Stopping the services.\n');
-      return stop(session, { ...request, services: names, source, isByName: false });
+      return stop(session, { ...request, services: all.map(({ name }) => name), source, isByName: false });
     });
     if (wanted !== undefined) await waitAtMost(clock, DRAIN_MS, hasCode.promise);
   } finally {

@@ -25,6 +25,8 @@ export interface RemoveRequest extends LifecycleRequest {
 }
 
 function hasStopped(workload: Stored, all: readonly Stored<Pod>[]): boolean {
+  // A schedule goes on although its last run has ended.
+  if (workload.kind === 'CronJob') return isSuspended(workload);
   const pods = all.filter((pod) => serviceOf(pod) === serviceOf(workload));
   const isOff = isSuspended(workload) || (workload.spec as { replicas?: number }).replicas === 0;
   return hasFinished(workload) || isOff || (pods.length > 0 && pods.every(isStopped));
