@@ -93,7 +93,7 @@ function podTemplate(
   return { metadata: { labels: { ...labels, ...podLabels }, annotations: { ...annotations, ...version } }, spec };
 }
 
-/** Scaling a single pod up is no reason to replace it, so it keeps its patience with a lost machine until it changes. */
+/** Scaling a single pod up is no reason to replace it, so it keeps its tolerations until it changes. */
 function scaledTemplate(draft: Draft, annotations: Record<string, string>) {
   const { pod, labels, podLabels, context, run } = draft;
   if (run.replicas > 1 && !pod.tolerations) {

@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { pack, type Header } from 'tar-stream';
-import { DEPLOYMENTS, PERSISTENTVOLUMECLAIMS, PODS, SECRETS } from '../../../src/api/resource.js';
+import { CRONJOBS, DEPLOYMENTS, PERSISTENTVOLUMECLAIMS, PODS, SECRETS } from '../../../src/api/resource.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { tarOf } from '../../../src/base/tar.js';
 import { BuildArguments } from '../../../src/cli/compose/build-arguments.js';
@@ -255,6 +255,9 @@ describe("Docker Compose's commands in a cluster", function () {
     await must('up');
     assert.match(await must('rm -f'), /No stopped containers/);
     await must('stop');
+    // The stage has no garbage collector.
+    const patch = { metadata: { finalizers: null } };
+    stage.meanwhile = () => stage.cluster.client.patch(CRONJOBS, stage.namespace, 'report', 'merge', patch);
     assert.match(await must('rm -f'), /cronjob\/report deleted/);
   });
 
