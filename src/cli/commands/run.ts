@@ -119,14 +119,18 @@ export function configure(command: Command, context: CliContext): void {
   );
 }
 
+/** With any of these, a scheduled service gets a one-off container in place of a run of its schedule. */
+const OVERRIDES = [
+  ...(['env', 'envFromFile', 'user', 'workdir', 'entrypoint', 'name', 'build', 'pull', 'volume', 'volumes'] as const),
+  ...(['label', 'capAdd', 'capDrop', 'publish', 'servicePorts', 'useAliases'] as const),
+];
+
 const publishes = ({ publish, servicePorts }: Flags) => (publish ?? servicePorts) !== undefined;
 
 async function run(key: string, command: readonly string[], flags: Flags, context: CliContext): Promise<void> {
   if (flags.rm && flags.detach) throw new UsageError('--rm cannot be used with --detach; skein down deletes the pod');
   if (flags.publish && flags.servicePorts) throw new UsageError('--publish cannot be used with --service-ports');
-  const isAsWritten =
-    command.length === 0 &&
-    !(flags.env ?? flags.user ?? flags.workdir ?? flags.entrypoint ?? flags.name ?? flags.build);
+  const isAsWritten = command.length === 0 && OVERRIDES.every((name) => flags[name] === undefined);
   if (isAsWritten && (await runIfScheduled(key, flags, context))) return;
   const isAttached = !flags.detach;
   const tty = isAttached && wantsTerminal(flags.tty, true, context);
