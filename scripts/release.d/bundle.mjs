@@ -140,7 +140,7 @@ const { metafile } = await build({
 });
 
 /** The script of src/cli/everyday.ts: a function of its own URL, in ASCII, without the other commands. */
-const everyday = /EVERYDAY =\s+'([^']+)'/.exec(readFileSync(join(source, 'cli/everyday.ts'), 'utf8'))[1].split(' ');
+const everyday = readFileSync(join(source, 'cli/everyday.ts'), 'utf8').split('EVERYDAY =')[1].split("'")[1].split(' ');
 const onlyEveryday = {
   name: 'only-everyday',
   setup({ onLoad, onResolve }) {

@@ -121,6 +121,10 @@ export class ProjectClient {
     return this.objects([...WORKLOADS, resources.SERVICES, resources.PERSISTENTVOLUMECLAIMS]);
   }
 
+  async workloads(): Promise<Stored[]> {
+    return (await this.objects(WORKLOADS)).filter(isWorkload);
+  }
+
   pods(): Promise<readonly Stored<Pod>[]> {
     return this.list(resources.PODS);
   }

@@ -12,7 +12,6 @@ import type { HttpClient } from '../../../client/http-client.js';
 import { NoProjectError } from '../../../compose/problems.js';
 import type { Project } from '../../../compose/read/project.js';
 import { child, isEntries } from '../../../compose/read/tree.js';
-import { WORKLOADS } from '../../../compose/translate/kinds.js';
 import { objectName, ONE_OFF_LABEL } from '../../../compose/translate/names.js';
 import { connect, type Connected } from '../../connection.js';
 import type { CliContext } from '../../context.js';
@@ -43,7 +42,7 @@ export class DeployedProject {
 
   /** The workloads of these services, or of all. Throws if one is not deployed. */
   async workloads(services: readonly string[]): Promise<KubeObject[]> {
-    return workloadsNamed(this.client, await this.client.objects(WORKLOADS), services);
+    return workloadsNamed(this.client, await this.client.workloads(), services);
   }
 
   /** The replica with this number, counted from 1 in the order of `skein ps`; else the first that is ready. */

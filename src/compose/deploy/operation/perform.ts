@@ -3,7 +3,6 @@
  * was stored last. The order is a user's, and the session has only that user's rights.
  */
 import type { ProjectOperation } from '../../../api/skein/projects.js';
-import { WORKLOADS } from '../../translate/kinds.js';
 import { serviceOf } from '../plans/changes.js';
 import { removedBy } from '../plans/plan.js';
 import { isWorkload } from '../project-client.js';
@@ -48,6 +47,6 @@ export async function perform(base: Omit<OperationSession, 'timeoutMs'>, order: 
   for (const plan of work.plans) await execute(session, plan, work.observed);
   if (work.removes) await forgetRecords(session.client);
   if (!isDeployment(session.operation, work)) return;
-  const workloads = await session.client.objects(WORKLOADS);
+  const workloads = await session.client.workloads();
   session.journal.noteLeft(Object.fromEntries(workloads.map((one) => [serviceOf(one), undefined])));
 }

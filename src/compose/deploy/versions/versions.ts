@@ -10,7 +10,6 @@ import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import { sameJson } from '../../../base/same-json.js';
 import { recordedImages } from '../../translate/images.js';
-import { WORKLOADS } from '../../translate/kinds.js';
 import { objectName, shortHash, VERSION_ANNOTATION } from '../../translate/names.js';
 import { identityOf } from '../../translate/translate.js';
 import { printable } from '../../../base/printable.js';
@@ -226,13 +225,10 @@ interface End extends Required<Pick<Summary, 'outcome'>> {
 export async function recordVersion(session: OperationSession, change: Change, end: End): Promise<void> {
   const { client, clock, report, operation, journal } = session;
   try {
-    const [secrets, workloads, pods] = await Promise.all([
-      recordSecrets(client),
-      client.objects(WORKLOADS),
-      client.pods(),
-    ]);
+    const [secrets, workloads, pods] = await Promise.all([recordSecrets(client), client.workloads(), client.pods()]);
     const history = historyIn(secrets, client.project);
     const good = history.find(hasWorked);
+    if (good) journal.noteVersion(good.number);
     const last = good && decoded(good, client.project);
     const version = versionOf(change, last, workloads, pods);
     /** A failure may not have reached all services. */
@@ -244,7 +240,7 @@ export async function recordVersion(session: OperationSession, change: Change, e
       const digest = digestOfRecord(record);
       const left = workloads.map(serviceOf).map((name) => [name, reached.includes(name) ? digest : undefined] as const);
       if (end.outcome !== 'Undone') journal.noteLeft(Object.fromEntries(left));
-      if (hasWorked(end) || good) journal.noteVersion(hasWorked(end) || !good ? number : good.number);
+      if (hasWorked(end)) journal.noteVersion(number);
     }
     const own = history.find((one) => one.operation === operation.id);
     if (own) return note(own, own.number);
