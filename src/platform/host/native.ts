@@ -24,7 +24,7 @@ export function nativeProgram(name: NativeProgram, architecture: string): Buffer
 }
 
 /** The file of a Node.js addon; undefined for an architecture that skein is not built for. */
-export function nativeAddonPath(name: 'trim', architecture: string): string | undefined {
+export function nativeAddonPath(name: 'trim' | 'syscalls', architecture: string): string | undefined {
   const folder = ARCHITECTURES.get(architecture);
   return folder === undefined ? undefined : fileURLToPath(placeOf(`bin/${folder}/${name}.node`));
 }
