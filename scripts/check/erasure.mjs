@@ -22,6 +22,7 @@ const ALLOWED = {
   'src/volumes/replicated/replicated-volumes.ts': [2, 'temporary snapshots, and older ones of data in the trash'],
   'src/volumes/replicated/archive-data.ts': [2, 'temporary snapshots'],
   'src/volumes/points/pool-point-disk.ts': [3, 'temporary snapshots, and points, which are never the only data'],
+  'src/volumes/journal/replays.ts': [1, 'temporary snapshots, which their logs can make again'],
   'src/volumes/snapshots/held-instants.ts': [1, 'temporary snapshots'],
   'src/volumes/snapshots/user-snapshots.ts': [2, 'temporary snapshots, and older ones of data in the trash'],
   'src/volumes/replicated/snapshots.ts': [1, 'incomplete transfers, and snapshots that newer ones continue'],

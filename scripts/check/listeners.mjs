@@ -27,6 +27,9 @@ const EXEMPT = {
   'node/runtime/docker/gated-starts.ts': "it serves skein's own program once, before the container's begins",
   'platform/net/tcp-forwarder.ts':
     'it only copies bytes for a limited number of connections, which addresses share fairly',
+  'volumes/journal/control.ts': 'only root can open its socket',
+  'volumes/journal/receiver/receiver.ts':
+    'it has a process of its own, and takes connections only from the nodes whose logs it expects',
   'security/ca/join-endpoint.ts': 'it never listens, and serves one bounded request on an accepted connection',
   'security/ca/join-listener.ts': 'it listens only before the machine has joined',
 };

@@ -21,6 +21,7 @@ import { Informer } from '../client/informer.js';
 import { createEventRecorder, nodeReference } from '../client/event-recorder.js';
 import { AddressHolder } from '../node/addresses/address-holder.js';
 import { removeNetwork, type NodeNetwork } from '../node/network/network.js';
+import { podNetworkAddress } from '../node/network/paths/status.js';
 import { guarded } from '../node/policy/guarded-runtime.js';
 import type { Runtime } from '../node/runtime/runtime.js';
 import { runsPods } from './config-values.js';
@@ -91,7 +92,7 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
     network &&
     createPolicies({ ...deps, ...settings, nodes, network, calls: servers.calls, runtime: engine }, nodeName);
   const volumes = createNodeVolumes(
-    { ...deps, ...peersOf(settings), nodes, calls: servers.calls },
+    { ...deps, ...peersOf(settings), nodes, calls: servers.calls, podNetworkAddress },
     { ...config, nodeName },
   );
   // The features are inside the wait for policies, so that a permit to start is checked last.

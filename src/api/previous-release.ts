@@ -108,6 +108,9 @@ export const showsCommands = (containers: readonly Container[]): boolean =>
 
 // Volumes.
 
+/** 0.5.0 would neither remove a mark from a Lease, nor recover a volume from its log. */
+export const JOURNAL_LEVEL = 2;
+
 type Noted = DeepReadonly<Lease> | undefined;
 
 /** `<renewTime> <volumes>`: all other volumes with which this one agrees to share an owner. */

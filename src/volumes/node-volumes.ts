@@ -87,6 +87,8 @@ export interface NodeVolumesDeps extends ComponentBase {
   readonly registeredPeers: () => readonly string[] | undefined;
   readonly hasMajority: () => boolean;
   readonly majorityView?: () => MajorityView | undefined;
+  /** A node's address on the bridge of its pods. */
+  readonly podNetworkAddress?: (node: Node) => string | undefined;
 }
 
 export interface NodeVolumesSettings {
@@ -140,10 +142,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
     nodeName,
   );
   const { usage, space, points } = createUsage(known, replicated, csi, settings);
-  const users = {
-    unexport: nfs.unexport,
-    kill: (volume: string, mounts: string) => replicated.killUsers(volume, mounts),
-  };
+  const users = { unexport: nfs.unexport, kill: killerOf(replicated) };
   const recovery = new PoolRecovery({ ...known, users, onChange: () => usage.lookSoon() }, nodeName);
   return {
     claims: new ClaimVolumes({
@@ -156,6 +155,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
         await recordUse(directory, volume);
         await replicated.leases.acquire(volume);
       },
+      pathFor: (...args) => replicated.journals.pathFor(...args),
       whenSettled: (volume) => points.rewinder.whenSettled(volume),
       endedAtMs: (volume) => replicated.endedAtMs(volume),
       frozenClaims: () => frozenClaims(known, replicated),
@@ -188,6 +188,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
     keepData: (pod, container) => keepContainerData({ ...known, dataDir }, pod, container),
     handlers: {
       ...transferHandlers(replicated, deps.clock),
+      ...replicated.journals.handlers,
       'volumes.prove': (_, { caller }) => replicated.liveness.readFor(caller.worker?.name),
       ...archivesOf(known, replicated, nodeName),
       'archives.hold': ({ volumes: names }) => replicated.instants.hold(names),
@@ -197,6 +198,11 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
     },
   };
 }
+
+const killerOf = (replicated: ReplicatedVolumes) => async (volume: string, mounts: string) => {
+  await replicated.journals.abandonPool(volume);
+  return replicated.killUsers(volume, mounts);
+};
 
 const leasesOf = (replicated: ReplicatedVolumes): NodeVolumes['leases'] => ({
   holders: () => replicated.holders(),
@@ -300,6 +306,7 @@ const archivesOf = (known: PoolParts, replicated: ReplicatedVolumes, nodeName: s
     frozenCopy: (...args) => replicated.archives.frozenCopy(...args),
     isCopy: (volume) => replicated.archives.isCopy(volume),
     has: (volume) => replicated.has(volume),
+    mountOf: (volume) => replicated.journals.mountOf(volume),
     unpacked: (volume) => replicated.archives.unpacked(volume),
     loaded: (volume) => replicated.archives.loaded(volume),
   });
@@ -311,13 +318,14 @@ const roomHandlers = (deps: PoolParts & { readonly node: string; readonly keeper
   ...lazyHandlers('trash', async () => (await import('./trash/server.js')).trashHandlers(deps)),
 });
 
-function lazyImporter(known: PoolParts, { leases, replicator }: ReplicatedVolumes): Importer['run'] {
+function lazyImporter(known: PoolParts, { journals, leases, replicator }: ReplicatedVolumes): Importer['run'] {
   let importer: Importer | undefined;
   return async (...args) => {
     const loaded = await import('./imports/importer.js');
     importer ??= new loaded.Importer({
       ...known,
       holds: (volume) => leases.holding().has(volume),
+      mountOf: (volume) => journals.mountOf(volume),
       outdateCopies: (volume) => replicator.outdateCopies(volume),
       copyNow: (volume) => replicator.copyNow(volume),
     });

@@ -5,7 +5,13 @@
  */
 import assert from 'node:assert/strict';
 import { historyCount } from '../support/history-count.js';
-import { runLosslessHistory, runRegroupingHistory, runVolumeHistory, runWorkerHistory } from './volume-history.js';
+import {
+  runJournalHistory,
+  runLosslessHistory,
+  runRegroupingHistory,
+  runVolumeHistory,
+  runWorkerHistory,
+} from './volume-history.js';
 
 const { SEED, FIRST = '1' } = process.env;
 const [first, count] = SEED ? [Number(SEED), 1] : [Number(FIRST), historyCount(200)];
@@ -55,6 +61,19 @@ describe('a replicated volume under faults', () => {
     }
     assert.deepEqual(problems, []);
     if (count >= 100) for (const outcome of ['accepted failover', 'thawed']) assert.ok(seen.has(outcome), outcome);
+  });
+
+  it('fails over by itself with a journal, and never lacks an acknowledged write', async function () {
+    this.timeout(60_000 + count * 2_000);
+    const problems: string[] = [];
+    const seen = new Set<string>();
+    for (let seed = first; seed < first + count / 2; seed++) {
+      const world = await runJournalHistory(seed, SEED !== undefined);
+      problems.push(...world.problems.slice(0, 1).map((problem) => `SEED=${seed} ${problem}`));
+      for (const what of world.tally.keys()) seen.add(what);
+    }
+    assert.deepEqual(problems, []);
+    if (count >= 40) for (const outcome of ['replayed', 'thawed']) assert.ok(seen.has(outcome), outcome);
   });
 
   it('keeps the volumes of each pod at one instant while their groups merge and split', async function () {

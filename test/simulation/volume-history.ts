@@ -3,6 +3,7 @@ import { LEASES, NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
 import { nodesOfVolume } from '../../src/api/storage/claims.js';
 import { lastHolderOf } from '../../src/api/storage/current-copies.js';
 import { isUnfenced, LEASE_NAMESPACE, leaseNameOf } from '../../src/volumes/replicated/lease-plan.js';
+import { markOf } from '../../src/api/storage/journal.js';
 import { GIVE_UP } from '../../src/api/storage/lease-notes.js';
 import { DiskImage } from '../simulator/sim-snapshot-disk.js';
 import { SIM_VOLUME, VolumeMachine } from '../simulator/sim-volume-machine.js';
@@ -26,6 +27,7 @@ class History {
   /** The volumes whose last copy was destroyed by one of this history's faults. Only their loss is excused. */
   private readonly destroyed = new Set<string>();
   private changedMs = 0;
+  private isOver = false;
 
   constructor(
     private readonly world: World,
@@ -158,9 +160,30 @@ class History {
     },
   };
 
+  private readonly journalFaults: History['faults'] = {
+    'dead daemon': (machine) => {
+      const { volumeNames, random } = this.world;
+      machine.killDaemon(volumeNames[random.int(volumeNames.length)] ?? '');
+    },
+    'dead receiver': () => this.world.machines.forEach(({ journal }) => journal?.killReceiver()),
+    // The writer goes on alone, or is about to, when it is lost too.
+    'copy, then writer': (machine) => {
+      const { lease, machines, random } = this.world;
+      const copy = machines.find(({ name }) => name === markOf(lease)?.node);
+      if (!copy) return;
+      const forMs = random.int(12_000);
+      copy.isCutOff = true;
+      this.later(() => {
+        copy.isCutOff = false;
+      }, forMs);
+      this.later(() => this.isOver || this.faults['power cut']?.(machine), forMs + random.int(3_000));
+    },
+  };
+
   async run(): Promise<void> {
     const { world } = this;
     const { random, clock } = world;
+    const faults = world.hasJournal ? { ...this.faults, ...this.journalFaults } : this.faults;
     // The order of the names and the order of mounting both matter.
     const volumes =
       world.parts?.flat() ??
@@ -175,12 +198,13 @@ class History {
     // One container stands for all pods, so separate groups need their copies on the same machines.
     world.found(peers, world.parts ? 3 : copies, volumes, failover);
     // Each history favours a few kinds, so that rare combinations of them occur.
-    const kinds = Object.keys(this.faults);
+    const kinds = Object.keys(faults);
     const favoured = Array.from({ length: 4 }, () => kinds[random.int(kinds.length)] ?? '');
     if (world.peers.length === 2) favoured[0] = 'join';
     if (volumes) favoured[1] = 'torn move';
     if (world.parts) favoured.push('regroup', 'torn move', 'delete node');
     if (random.int(3) === 0) favoured.push('rest');
+    if (world.hasJournal) favoured.push('power cut', 'partition', 'copy, then writer', 'dead daemon');
     if (world.hasPoints) this.endings.add(new PointUser(world).start());
     const switchStep = this.levels === 'switch' ? random.int(5) : undefined;
     await clock.run(random.int(15_000));
@@ -197,7 +221,7 @@ class History {
       world.note(kind, machine.label);
       this.changedMs = clock.monotonicMs();
       if (step === switchStep) this.raiseLevel();
-      this.faults[kind]?.(machine);
+      faults[kind]?.(machine);
       await this.observe(machine, kind);
       if (world.lossy && random.int(3) === 0 && world.failOver()) await this.observe(machine, 'failover command');
     }
@@ -266,6 +290,7 @@ class History {
   private async recover(): Promise<void> {
     const { world } = this;
     world.onTorn = undefined;
+    this.isOver = true;
     for (const end of this.endings) end();
     const isWell = () => {
       const content = world.writer?.image.volume;
@@ -370,6 +395,17 @@ export const runVolumeHistory = (seed: number, isTraced = false, levels = levels
 export function runLosslessHistory(seed: number, isTraced = false): Promise<World> {
   const lossy = [['wal'], ['base'], []][seed % 3];
   return run(Object.assign(new World(seed, isTraced), { lossy, worker: ['a', 'b'][seed % 10] }), levelsOf(seed));
+}
+
+/** No volume accepts a loss, and all have a journal. In a fifth of them, groups merge and split. */
+export function runJournalHistory(seed: number, isTraced = false): Promise<World> {
+  const world = Object.assign(new World(seed, isTraced), {
+    lossy: [],
+    hasJournal: true,
+    worker: ['a', 'b'][seed % 11],
+  });
+  if (seed % 5 === 0) world.parts = [[SIM_VOLUME, 'wal'], ['base']];
+  return run(world, 'level 2');
 }
 
 export const runSlowHistory = (seed: number, isTraced = false): Promise<World> =>

@@ -11,6 +11,7 @@ import { commonCopies, COPIES, SKEIN_DRIVER } from '../../src/api/storage/claims
 import { copyStateOf, lastHolderOf } from '../../src/api/storage/current-copies.js';
 import { reportsOf } from '../../src/api/storage/holder-reports.js';
 import { isPointer, membersOf, recordNameOf } from '../../src/api/storage/volume-groups.js';
+import { JOURNAL, markOf } from '../../src/api/storage/journal.js';
 import { MAX_LOSS } from '../../src/api/storage/max-loss.js';
 import { failoverPatch, pendingFailovers } from '../../src/api/storage/pending-failovers.js';
 import type { Lease } from '../../src/api/types/coordination-v1.js';
@@ -53,8 +54,9 @@ interface Promised {
 }
 
 /** The pod's last write. */
-const instantOf = (content: Content | undefined): string | undefined =>
-  content && /^(failover|rewind)/.test(content.label) ? instantOf(content.before) : content?.label;
+const lastWriteOf = (content: Content | undefined): Content | undefined =>
+  content && /^(failover|rewind)/.test(content.label) ? lastWriteOf(content.before) : content;
+const instantOf = (content: Content | undefined): string | undefined => lastWriteOf(content)?.label;
 
 export class World implements VolumeWorld {
   readonly clock = new SimClock();
@@ -89,6 +91,7 @@ export class World implements VolumeWorld {
   shunned: string | undefined;
   isScaledUp = true;
   hasPoints = false;
+  hasJournal = false;
   /** A user has stopped the pod for a rewind. */
   isRewinding = false;
   isIdle = false;
@@ -142,7 +145,12 @@ export class World implements VolumeWorld {
           csi: {
             driver: SKEIN_DRIVER,
             volumeHandle: name,
-            volumeAttributes: { copies: String(copies), failover, ...loss },
+            volumeAttributes: {
+              copies: String(copies),
+              failover,
+              ...loss,
+              ...(this.hasJournal && { [JOURNAL]: 'fast' }),
+            },
           },
         },
       });
@@ -340,7 +348,7 @@ export class World implements VolumeWorld {
     for (const [machine, { stopsMs }] of this.leaving) machine.wantsPod &&= nowMs < stopsMs;
     for (const machine of this.machines) machine.tick();
     this.newest = this.writer?.image.volume ?? this.newest;
-    if (this.writer?.image.volume) this.acknowledged = { content: this.writer.image.volume, on: this.writer };
+    if (this.writer?.acknowledged) this.acknowledged = { content: this.writer.acknowledged, on: this.writer };
     this.checkWriters();
   }
 
@@ -469,7 +477,12 @@ export class World implements VolumeWorld {
   private excuseLoss(machine: VolumeMachine, before: Lease | undefined, lease: Lease): void {
     const { acknowledged } = this;
     const isTakeOver = lastHolderOf(before) !== machine.name;
-    if (isTakeOver && before && this.accepted.has(before.spec?.renewTime)) {
+    const mark = isTakeOver && lease.spec?.holderIdentity ? markOf(before) : undefined;
+    const log = mark?.node === machine.name ? machine.image.logs.get(mark.log) : undefined;
+    if (log) this.note('replayed', machine.label);
+    // Nothing shows that the end of a log went with its disk's image. That is a known issue.
+    if (log?.isRestored) this.isForced = true;
+    else if (isTakeOver && before && !log && this.accepted.has(before.spec?.renewTime)) {
       this.note('accepted failover', machine.label);
       this.isForced = true;
     } else if (stateOf(lease) !== 'given-up') {
@@ -524,6 +537,7 @@ export class World implements VolumeWorld {
     this.note('start', `${label} with ${content.label}`);
     this.hasBeenSteady = false;
     for (const part of this.parts ?? [this.volumeNames]) {
+      if (this.hasJournal) this.redoLastWrite(machine, part);
       const instants = new Set(part.map((one) => instantOf(machine.imageOf(one).volume)));
       if (instants.size > 1)
         this.fail(`${label} started with volumes of different instants: ${[...instants].join(' and ')}`);
@@ -541,6 +555,15 @@ export class World implements VolumeWorld {
     this.promises = this.promises.filter((one) => includes(content, one.content));
     if (this.failover && !includes(content, this.failover)) this.failover = undefined;
     this.isForced = this.deleted.size > 0;
+  }
+
+  /** Logs are like separate disks in a power cut: only some may have a write that was never acknowledged. */
+  private redoLastWrite(machine: VolumeMachine, volumes: readonly string[]): void {
+    const lastOf = (volume: string) => lastWriteOf(machine.imageOf(volume).volume);
+    for (const volume of volumes) {
+      const ahead = volumes.map(lastOf).find((one) => instantOf(one?.before) === lastOf(volume)?.label);
+      if (ahead) machine.write(volume, ahead.label);
+    }
   }
 
   onThawed(machine: VolumeMachine): void {

@@ -43,6 +43,20 @@ export interface SimStream {
   readonly base: Content | undefined;
 }
 
+/** The volume after a write, or at the snapshot of a cut. */
+export interface LogEntry {
+  readonly content: Content;
+  readonly cut?: SnapshotNumber;
+}
+
+export interface SimLog {
+  readonly entries: LogEntry[];
+  /** A power cut drops the entries beyond this many. */
+  flushed: number;
+  /** It comes from an image of the disk, so its end may be missing. */
+  readonly isRestored: boolean;
+}
+
 /** All that is on a machine's disk. */
 export class DiskImage {
   volume: Content | undefined;
@@ -50,6 +64,8 @@ export class DiskImage {
   lineage: Lineage = [];
   points = new Map<string, { readonly point: Point; readonly content: Content }>();
   trash: Content[] = [];
+  /** The logs of a journal that it has received. */
+  logs = new Map<string, SimLog>();
   receipts = new Map<string, Receipt>();
   /** An old block has rotted. The volume and all snapshots share it, and no difference contains it. */
   isRotten = false;
@@ -60,11 +76,20 @@ export class DiskImage {
     const { volume, snapshots, lineage, trash, receipts } = this;
     const parts = { volume, snapshots: new Map(snapshots), lineage, trash: [...trash], receipts: new Map(receipts) };
     const others = new Map([...this.others].map(([name, image]) => [name, image.copy()]));
-    return Object.assign(new DiskImage(), parts, { isRotten: this.isRotten, points: new Map(this.points), others });
+    const logs = new Map(
+      [...this.logs].map(([name, log]) => [name, { ...log, entries: [...log.entries], isRestored: true }]),
+    );
+    return Object.assign(new DiskImage(), parts, {
+      isRotten: this.isRotten,
+      points: new Map(this.points),
+      others,
+      logs,
+    });
   }
 
-  /** Whether the volume or a snapshot has these writes. */
+  /** Whether the volume, a snapshot or a log has these writes. */
   has(content: Content): boolean {
+    if ([...this.logs.values()].some(({ entries }) => includes(entries.at(-1)?.content, content))) return true;
     return includes(this.volume, content) || [...this.snapshots.values()].some((one) => includes(one.content, content));
   }
 }
@@ -75,6 +100,7 @@ export interface SimSnapshotDiskDeps {
   readonly isReadOnly: () => boolean;
   readonly onSnapshot: (number: SnapshotNumber) => void;
   readonly onReceived: (content: Content) => void;
+  readonly journal?: { onSnapshot(snapshot: SimSnapshot): void; replayed(snapshot: SimSnapshot): Content } | undefined;
   /** What the new volume begins with. */
   readonly onRestore: (content: Content) => Content;
   /** Writes were erased that this disk has nowhere else, not even in its trash. */
@@ -115,7 +141,7 @@ export class SimSnapshotDisk {
   restore(_volume: string, from: SnapshotNumber): Promise<void> {
     return this.change((image) => {
       if (image.volume) throw new Error('the volume exists');
-      image.volume = this.deps.onRestore(this.need(from).content);
+      image.volume = this.deps.onRestore(this.deps.journal?.replayed(this.need(from)) ?? this.need(from).content);
     });
   }
 
@@ -138,8 +164,9 @@ export class SimSnapshotDisk {
     const { volume, snapshots } = this.deps.image;
     if (!volume) throw new Error('there is no volume');
     return () => {
-      if (!snapshots.has(numberText(number)))
-        snapshots.set(numberText(number), { number, content: volume, isOwn: true });
+      if (snapshots.has(numberText(number))) return;
+      snapshots.set(numberText(number), { number, content: volume, isOwn: true });
+      this.deps.journal?.onSnapshot(this.need(number));
     };
   }
 

@@ -23,6 +23,7 @@ import type { NodeHandlers } from '../../src/client/node-calls/calls.js';
 import type { MemoryClient } from './memory-client.js';
 import type { PeerClock, SimClock } from './sim-clock.js';
 import { SimIntegrity } from './sim-integrity.js';
+import { JOURNAL_TICK_MS, SimJournal } from './sim-journal.js';
 import { SimNodeCalls } from './sim-node-calls.js';
 import { simPointDisk } from './sim-point-disk.js';
 import { memoryReceipts } from './sim-receipts.js';
@@ -45,6 +46,8 @@ export interface VolumeWorld {
   readonly uses: readonly (readonly string[])[] | undefined;
   /** Users take points and rewind. */
   readonly hasPoints: boolean;
+  /** The volumes ask for a journal, and writes of the API can arrive late. */
+  readonly hasJournal: boolean;
   fail(problem: string): void;
   /** The node that asks the others for its proofs. */
   readonly worker: string | undefined;
@@ -115,13 +118,27 @@ export class VolumeMachine {
   private isStarting = false;
   private bootedMs = 0;
   private bootId = '';
+  /** What {@link SIM_VOLUME} had when the pod's last fsyncs returned. */
+  acknowledged: Content | undefined;
+  readonly journal: SimJournal | undefined;
 
   constructor(
     private readonly world: VolumeWorld,
     readonly name: string,
     public image: DiskImage,
     readonly label = name,
-  ) {}
+  ) {
+    if (!world.hasJournal) return;
+    const isLinked = (one: VolumeMachine) => one.isOn && !one.isCutOff && !this.isCutOff;
+    const journal = (this.journal = new SimJournal({
+      clock: world.clock,
+      random: world.random,
+      imageOf: (volume) => this.imageOf(volume),
+      reach: (node) => world.machines.flatMap((one) => (one.name === node && isLinked(one) && one.journal) || []),
+      fail: (problem) => world.fail(problem),
+    }));
+    world.clock.interval(JOURNAL_TICK_MS, () => journal.tick());
+  }
 
   /** The agent runs and is not frozen. */
   get isAwake(): boolean {
@@ -162,6 +179,7 @@ export class VolumeMachine {
     for (const cancel of this.deadlines.values()) cancel();
     this.isOn = this.isPodHere = this.wantsPod = this.isReadOnly = this.isHung = this.isBacklogged = false;
     this.runsSinceMs = undefined;
+    this.journal?.switchOff(isClean);
     if (!isClean) this.image.receipts.clear();
   }
 
@@ -197,16 +215,24 @@ export class VolumeMachine {
     };
     const disk = this.openPool(pause);
     const points = world.hasPoints ? new LocalPoints(this.openPoints(pause), disk) : undefined;
+    const calls = this.calls(clock);
+    const journal = this.journal?.connect(
+      clock,
+      () => clock.sleep(this.delayMs()),
+      () => replication.leases,
+    );
+    if (journal) clock.interval(10_000, () => world.volumeNames.forEach(journal.sweep));
     const integrity = new SimIntegrity(clock, (volume) =>
       this.imageOf(volume).isRotten ? ['volume', 'snapshot'] : [],
     );
-    const replication = createReplication(
+    const replication: Replication = createReplication(
       {
         ...base,
         nodes,
         volumes,
         disk: points?.guarded() ?? disk,
-        transport: new CopyTransport(this.calls(clock)),
+        transport: new CopyTransport(calls),
+        ...(journal && { calls, daemons: journal.daemons, logs: journal.logs }),
         guard: {
           hold: (volume, ms) => Promise.resolve(this.hold(volume, ms)),
           ensureDeadline: (volume, ms) =>
@@ -260,6 +286,7 @@ export class VolumeMachine {
     const all = {
       ...handlers,
       ...proofs,
+      ...journal?.handlers,
       ...pointParts?.copies.handlers({ notePoint: () => undefined, isUnscheduled: () => false }),
     };
     this.agent = { ...replication, clock, integrity, handlers: all, pointParts };
@@ -301,7 +328,7 @@ export class VolumeMachine {
   }
 
   private openPool(pause: () => Promise<void>) {
-    const { world } = this;
+    const { journal, world } = this;
     const isReadOnly = () => this.isReadOnly;
     const open = (volume: string) =>
       new SimSnapshotDisk({
@@ -310,6 +337,10 @@ export class VolumeMachine {
         isReadOnly,
         onSnapshot: (number) => world.onSnapshot(this, volume, number),
         onReceived: (content) => volume === SIM_VOLUME && world.onReceived(content),
+        journal: journal && {
+          onSnapshot: (snapshot) => journal.onSnapshot(volume, snapshot),
+          replayed: (snapshot) => journal.replayed(volume, snapshot),
+        },
         onRestore: (content) => {
           this.sealed.delete(volume);
           return volume === SIM_VOLUME ? world.onRestore(this, content) : content;
@@ -322,19 +353,42 @@ export class VolumeMachine {
       if (!disk || this.isUnreadable) throw new PoolError('ERR_POOL', 'the pool cannot be mounted');
       return disk;
     };
-    return simReplicaPool({ diskOf, isReadOnly, writtenBytes: () => this.writtenBytes });
+    const pool = simReplicaPool({ diskOf, isReadOnly, writtenBytes: () => this.writtenBytes });
+    if (!journal) return pool;
+    const [takeTogether, removeVolume] = [pool.takeTogether.bind(pool), pool.removeVolume.bind(pool)];
+    pool.takeTogether = async (set) => (journal.beforeSnapshots(set.map(({ volume }) => volume)), takeTogether(set));
+    pool.removeVolume = (volume, disposal) => (journal.stop(volume), removeVolume(volume, disposal));
+    return pool;
   }
 
   /** One second of the container and the kubelet. */
   tick(): void {
     const { agent, world } = this;
     if (this.isBacklogged && !this.isHung) this.writtenBytes += 8_000_000;
-    for (const image of this.canWrite && !world.isIdle ? world.volumeNames.map((name) => this.imageOf(name)) : [])
-      image.volume = written(image.volume, `${this.label}@${world.clock.monotonicMs()}`);
+    const isSynced = () => world.volumeNames.every((name) => this.journal?.isSynced(name) ?? true);
+    if (this.canWrite && isSynced()) {
+      this.acknowledged = this.image.volume;
+      for (const name of world.isIdle ? [] : world.volumeNames)
+        this.write(name, `${this.label}@${world.clock.monotonicMs()}`);
+      if (isSynced()) this.acknowledged = this.image.volume;
+    }
     if (!agent || !this.isAwake || this.isStarting) return;
     this.isPodHere = this.wantsPod;
+    if (!this.wantsPod) for (const name of world.volumeNames) this.journal?.stop(name);
     if (!this.wantsPod) this.runsSinceMs = undefined;
     else if (this.runsSinceMs === undefined) void this.startPod(agent);
+  }
+
+  write(volume: string, label: string): void {
+    const image = this.imageOf(volume);
+    image.volume = written(image.volume, label);
+    this.journal?.write(volume, image.volume);
+  }
+
+  /** Its containers start again. */
+  killDaemon(volume: string): void {
+    if (this.journal?.has(volume)) this.runsSinceMs = undefined;
+    this.journal?.stop(volume);
   }
 
   /** Asks for one volume until it has it, as a kubelet does. */
@@ -343,7 +397,7 @@ export class VolumeMachine {
     agent?.leases.acquire(volume).catch(() => agent.clock.timer(1_000, () => this.acquire(volume)));
   }
 
-  private async startPod({ leases, clock, pointParts }: Agent): Promise<void> {
+  private async startPod({ leases, clock, journal, pointParts }: Agent): Promise<void> {
     this.isStarting = true;
     let isAcquired = true;
     for (const volume of pointParts ? this.world.volumeNames : []) await pointParts?.rewinder.whenSettled(volume);
@@ -352,17 +406,31 @@ export class VolumeMachine {
         () => true,
         () => false,
       );
+    const served = this.world.volumeNames.filter((volume) => this.journal?.has(volume));
+    for (const volume of journal ? this.world.volumeNames.filter((one) => !served.includes(one)) : []) {
+      isAcquired &&=
+        (await journal?.goAlone(volume).then(
+          () => true,
+          () => false,
+        )) === true;
+      // At times a pod gets the subvolume itself.
+      if (!isAcquired || this.world.random.int(12) === 0) continue;
+      this.journal?.start(volume);
+      served.push(volume);
+    }
     if (isAcquired) await clock.sleep(this.world.random.int(START_MS));
     this.isStarting = false;
     // A container that starts late finds a read-only volume, and ends.
     if (
       !isAcquired ||
+      served.some((volume) => !this.journal?.has(volume)) ||
       this.isFrozen ||
       !this.image.volume ||
       this.world.volumeNames.some((name) => !this.imageOf(name).volume)
     )
       return;
     this.runsSinceMs = this.world.clock.monotonicMs();
+    this.acknowledged = undefined;
     this.world.onStart(this, this.image.volume);
   }
 
@@ -389,6 +457,7 @@ export class VolumeMachine {
   private kill(volume: string): void {
     if (this.runsSinceMs !== undefined) this.world.onFenced(this, 'killed');
     this.sealed.add(volume);
+    this.journal?.stop(volume);
     this.runsSinceMs = undefined;
   }
 
@@ -441,12 +510,19 @@ export class VolumeMachine {
       if (random.int(100) === 0) throw new UnreachableError('peer', 'ECONNRESET', 'the answer was lost', undefined);
       return answer;
     };
-    const write = <T>(request: () => Promise<T>) =>
-      ask(async () => {
+    const write = <T>(request: () => Promise<T>) => {
+      const apply = async () => {
         const object = await request();
         world.onApiWrite(this, object);
         return object;
+      };
+      return ask(() => {
+        if (!world.hasJournal || random.int(30) > 0) return apply();
+        // It may meet a conflict by then.
+        world.clock.timer(random.int(8_000), () => void apply().catch(() => undefined));
+        throw timeout('the write is still on its way');
       });
+    };
     return {
       get: (...args) => ask(() => api.get(...args)),
       list: (...args) =>

@@ -2,7 +2,7 @@
 import * as z from 'zod/mini';
 import type { NodeMethod } from './method.js';
 import { flag, matching, number, optionalFlag, text, texts } from './fields.js';
-import { BYTES, MIB, name, ON_POOL, USUAL } from './shared-terms.js';
+import { BYTES, MIB, name, ON_POOL, SECOND, USUAL } from './shared-terms.js';
 
 const snapshot = { volume: name, number: matching(/^\d{1,15}\.\d{1,15}$/) };
 
@@ -17,6 +17,7 @@ const NFS = {
   parameters: { volume: name },
   deadline: USUAL,
 } as const;
+const logName = matching(/^[a-z0-9]{1,32}$/);
 const TERM = { term: 'skein-volume-term' } as const;
 
 export const VOLUME_METHODS = {
@@ -63,6 +64,24 @@ export const VOLUME_METHODS = {
     headers: { set: 'skein-snapshot-set' },
     body: 'data',
     result: { status: 204 },
+  },
+
+  /** Has the node's receiver take a new log of the volume from the address `source`, and seals the earlier ones. */
+  'journals.open': {
+    ...COPY,
+    callers: { verb: 'update', resource: 'volumes', object: 'volume' },
+    route: 'POST /skein/v1/volume-logs/{volume}/{log}?source',
+    parameters: { volume: name, log: logName, source: matching(/^[0-9a-f.:]{1,45}$/) },
+    result: { json: z.object({ host: text, port: number, key: text }) },
+  },
+  /** Replays a log from one snapshot's cut to another's, and names the first difference from that snapshot. */
+  'journals.audit': {
+    ...COPY,
+    deadline: { ...USUAL, heartbeatMs: 15 * SECOND },
+    callers: { verb: 'update', resource: 'volumes', object: 'volume' },
+    route: 'POST /skein/v1/volume-logs/{volume}/{log}/audit?from&to',
+    parameters: { volume: name, log: logName, from: snapshot.number, to: snapshot.number },
+    result: { json: z.object({ difference: z.optional(text) }) },
   },
 
   // `api/storage/points.ts` describes points. A peer calls the first five for a user.

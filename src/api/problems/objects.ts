@@ -15,10 +15,11 @@ import {
   POINTS_MISSING,
   READ_ONLY,
 } from '../storage/claims.js';
+import { IN_SYNC_CONDITION, JOURNAL_ANNOTATION, REPLAY_DIFFERS } from '../storage/journal.js';
 import { POINTS } from '../storage/points.js';
 import type { Deployment } from '../types/apps-v1.js';
 import type { Job } from '../types/batch-v1.js';
-import type { Event, PersistentVolumeClaim, Pod, Service } from '../types/core-v1.js';
+import type { Event, PersistentVolumeClaim, PersistentVolumeClaimCondition, Pod, Service } from '../types/core-v1.js';
 import { byUid } from './event-order.js';
 import { workloadOf } from './owner.js';
 import { diagnosePod } from './pods.js';
@@ -301,6 +302,20 @@ const CLAIM_CONDITIONS = [
   [NESTED_SUBVOLUMES, 'has files that no backup gets', 'Move them to ordinary directories.'],
 ] as const;
 
+function diagnoseJournal({ reason, message = '', lastTransitionTime }: PersistentVolumeClaimCondition): Worded {
+  const facts = { summary: 'would wait for its machine', cause: message, sinceMs: timeOf(lastTransitionTime) };
+  const remedy =
+    reason === REPLAY_DIFFERS
+      ? "Report this fault with the agent's log, and check the disks of both nodes. The volume itself is intact."
+      : 'Remove that cause.';
+  return {
+    ...facts,
+    remedy: `${remedy} To do without a journal, set the claim's annotation ${JOURNAL_ANNOTATION} to off.`,
+    inProject: { remedy: `${remedy} To do without a journal, set \`x-skein: {journal: false}\` on the volume.` },
+    severity: reason === REPLAY_DIFFERS ? 'critical' : 'warning',
+  };
+}
+
 function diagnoseBoundClaim({ conditions = [] }: NonNullable<PersistentVolumeClaim['status']>): Worded | undefined {
   for (const [wanted, summary, remedy] of CLAIM_CONDITIONS) {
     const found = conditions.find(({ type, status }) => type === wanted && status === 'True');
@@ -315,6 +330,8 @@ function diagnoseBoundClaim({ conditions = [] }: NonNullable<PersistentVolumeCla
   }
   const stuck = conditions.find(({ reason }) => reason === POD_CANNOT_FOLLOW);
   const pointless = conditions.find(({ type, status }) => type === POINTS_MISSING && status === 'True');
+  const alone = conditions.find(({ type, status }) => type === IN_SYNC_CONDITION && status === 'False');
+  if (alone && !stuck) return diagnoseJournal(alone);
   if (pointless && !stuck)
     return {
       summary: 'gets no points to rewind to',

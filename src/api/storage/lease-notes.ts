@@ -25,6 +25,10 @@ export const COPIED_AT = 'volumes.skein.dev/copied-at';
 export const UNCHANGED = 'volumes.skein.dev/unchanged';
 /** The holder's agent has stopped in order, and froze the writers before this snapshot. The next agent removes it. */
 export const STOPPED_AT = 'volumes.skein.dev/stopped-at';
+/** `NODE/LOG/SNAPSHOT`: that node's copy has every acknowledged write. A write that does not repeat it removes it. */
+export const IN_SYNC = 'volumes.skein.dev/in-sync';
+/** `TERM/ID`: a copy that was in sync has taken over from this term, with every write that it acknowledged. */
+export const REPLAYED = 'volumes.skein.dev/replayed';
 /** A sentence on what the failover that began this tenure left behind. */
 export const LEFT_BEHIND = 'volumes.skein.dev/left-behind';
 /** Set by the user to name the node whose data is no longer waited for. */
@@ -50,7 +54,13 @@ export const TORN_FROM = 'volumes.skein.dev/torn-from';
 /** An empty value removes a note. */
 export type LeaseNotes = Partial<
   Record<
-    typeof COPIED_AT | typeof UNCHANGED | typeof LEFT_BEHIND | typeof GIVE_UP | typeof STOPPED_AT | typeof TORN_FROM,
+    | typeof REPLAYED
+    | typeof COPIED_AT
+    | typeof UNCHANGED
+    | typeof LEFT_BEHIND
+    | typeof GIVE_UP
+    | typeof STOPPED_AT
+    | typeof TORN_FROM,
     string
   >
 >;

@@ -32,15 +32,20 @@ const syncSecondsOf = ({ spec }: Volume) =>
 /** No copy takes over from a machine that holds the volume, not even one that has every write. */
 export const isManual = ({ spec }: Volume): boolean => spec?.csi?.volumeAttributes?.['failover'] === 'manual';
 
-/** A value that is no whole number is ignored. One that is too small to be kept counts as 0. */
-export function maxLossSecondsOf(volume: Volume, claims: ClaimSource): number {
+/** What the PersistentVolume, its claim and its class say about a setting, in the order in which they count. */
+export function choicesOf(volume: Volume, claims: ClaimSource, annotation: string, attribute: string) {
   const { namespace = '', name = '' } = volume.spec?.claimRef ?? {};
   const claim = claims.get(namespace, name);
-  const texts = [
-    volume.metadata.annotations?.[MAX_LOSS_ANNOTATION],
-    claim && isReservedFor(volume, claim) ? claim.metadata.annotations?.[MAX_LOSS_ANNOTATION] : undefined,
-    volume.spec?.csi?.volumeAttributes?.[MAX_LOSS],
+  return [
+    volume.metadata.annotations?.[annotation],
+    claim && isReservedFor(volume, claim) ? claim.metadata.annotations?.[annotation] : undefined,
+    volume.spec?.csi?.volumeAttributes?.[attribute],
   ];
+}
+
+/** A value that is no whole number is ignored. One that is too small to be kept counts as 0. */
+export function maxLossSecondsOf(volume: Volume, claims: ClaimSource): number {
+  const texts = choicesOf(volume, claims, MAX_LOSS_ANNOTATION, MAX_LOSS);
   const asked = Number(texts.find((text) => /^\d{1,15}$/.test(text ?? '')) ?? 0);
   return isManual(volume) || asked < leastLossSeconds(syncSecondsOf(volume)) ? 0 : Math.min(asked, MOST_LOSS_SECONDS);
 }

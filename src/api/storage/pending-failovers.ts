@@ -8,6 +8,7 @@ import type { Lease } from '../types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../types/core-v1.js';
 import { commonCopies, nodesOfVolume } from './claims.js';
 import { copyStateOf, ownerLeaseOf, type CopyState } from './current-copies.js';
+import { successorOf } from './journal.js';
 import {
   GIVE_UP,
   INCOMPLETE,
@@ -75,7 +76,9 @@ export function pendingFailovers({ volumes, leases, nodes }: FailoverSources): P
     const common = commonCopies(together, mayTake).filter(mayTake).sort();
     // The members that the taker lacks are then torn from the others, and need a failover of their own.
     const isScattered = common.length === 0 && !nodeNamed.has(writer);
-    const copies = isScattered ? otherHomesOf(together, writer).filter(isUp).sort() : common;
+    const successor = common.filter((node) => node === successorOf(record));
+    const best = successor.length > 0 ? successor : common;
+    const copies = isScattered ? otherHomesOf(together, writer).filter(isUp).sort() : best;
     if (copies.length === 0) return [];
     const oldestMs = Math.min(...copies.map((node) => copiedAtMs?.get(node) ?? NaN));
     return {
@@ -94,8 +97,9 @@ export function pendingFailovers({ volumes, leases, nodes }: FailoverSources): P
 
 /** Whether the copies are known to lack nothing, so that one takes over by itself. */
 export const isWhole = ({ record, volumes, copies }: PendingFailover): boolean =>
-  !mayLackWrites(record) &&
-  volumes.every((one) => copies.every((node) => copyStateOf(one, record, () => true)?.current.includes(node)));
+  copies.join() === successorOf(record) ||
+  (!mayLackWrites(record) &&
+    volumes.every((one) => copies.every((node) => copyStateOf(one, record, () => true)?.current.includes(node))));
 
 /** A merge patch for the record. It has no effect once the writer has renewed that. */
 export const acceptancePatch = (record: Lease, copies: readonly string[], more: object = {}) => ({

@@ -5,6 +5,7 @@ import { isReady } from '../../api/readiness.js';
 import { annotationOf, claimNamesOf, COPIES, nodesOfVolume, SKEIN_DRIVER } from '../../api/storage/claims.js';
 import { copyStateOf, ownerLeaseOf } from '../../api/storage/current-copies.js';
 import { mayLackWrites, writesSince } from '../../api/storage/lease-notes.js';
+import { successorOf } from '../../api/storage/journal.js';
 import { claimSourceOf, maxLossSecondsOf } from '../../api/storage/max-loss.js';
 import type { VolumeSnapshotContent } from '../../api/storage/snapshots.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
@@ -71,6 +72,7 @@ export function planDeparture(cluster: ClusterVolumes, { node, obstacle, isErase
       else if (obstacle === undefined) moving.push(volume);
       else lose(`node ${state.writer} has not fetched it yet, and ${obstacle}`);
     } else if (hasCopy && !state.isHeld && !needsConsent) continue;
+    else if (!isRunning && state.current.includes(successorOf(lease))) continue;
     else if (hasCopy && (!state.isHeld || (!isRunning && !isErased))) {
       for (const copy of state.current)
         (needsConsent ? losses : warnings).push(

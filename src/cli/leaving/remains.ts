@@ -4,6 +4,7 @@ import { isReady } from '../../api/readiness.js';
 import { nodesOfVolume } from '../../api/storage/claims.js';
 import { copyStateOf, ownerLeaseOf } from '../../api/storage/current-copies.js';
 import { acceptedCopiesOf, isTorn, mayLackWrites } from '../../api/storage/lease-notes.js';
+import { successorOf } from '../../api/storage/journal.js';
 import { claimSourceOf, maxLossSecondsOf } from '../../api/storage/max-loss.js';
 import { failoverCommand } from '../../api/storage/pending-failovers.js';
 import { takesVolumeCopies } from '../../api/workers/nodes.js';
@@ -63,7 +64,10 @@ export function remainsOf(cluster: ClusterVolumes, node: string, affected: reado
     const what = describeVolume(volume);
     const needsConsent =
       isTorn(record) ||
-      (mayLackWrites(record) && acceptedCopiesOf(record).length === 0 && maxLossSecondsOf(volume, claims) === 0);
+      (mayLackWrites(record) &&
+        !state.current.includes(successorOf(record)) &&
+        acceptedCopiesOf(record).length === 0 &&
+        maxLossSecondsOf(volume, claims) === 0);
     if (state.writer === node && nodesOfVolume(volume).every((home) => home === node))
       warnings.push(
         `${what} is on no machine now. Its pods wait until you restore it from a backup or delete the claim`,

@@ -2,6 +2,7 @@
 import { BACKUP_ANNOTATION } from '../../api/backups/resources.js';
 import { parseQuantity } from '../../api/quantity.js';
 import { ANNOTATION, annotationOf } from '../../api/storage/claims.js';
+import { isJournalValue, JOURNAL_ANNOTATION } from '../../api/storage/journal.js';
 import {
   ASYNC_CLASS,
   DEFAULT_SYNC_SECONDS,
@@ -42,6 +43,7 @@ interface Claim {
   /** The value of the annotation {@link POINTS}. */
   readonly points: string | undefined;
   readonly maxLossSeconds: number | undefined;
+  readonly journal: string | undefined;
   /** Backups leave it out. */
   readonly isSkipped: boolean;
   readonly services: Set<string>;
@@ -78,6 +80,13 @@ function maxLossIn(field: Field | undefined): number | undefined {
   if (field && seconds && (seconds < least || seconds > MOST_LOSS_SECONDS))
     throw field.error(`must be 0s, or from ${least}s to ${MOST_LOSS_SECONDS / 3_600}h`);
   return seconds;
+}
+
+function journalIn(field: Field | undefined): string | undefined {
+  const text = field?.text();
+  const value = text === 'true' ? 'fast' : text === 'false' ? 'off' : text;
+  if (field && value !== undefined && !isJournalValue(value)) throw field.error('must be true, false, fast or safe');
+  return value;
 }
 
 export class Claims {
@@ -130,6 +139,7 @@ export class Claims {
       points: points ?? known?.points,
       isSkipped: options?.get('backup').flag() === false || known?.isSkipped === true,
       maxLossSeconds: maxLossIn(options?.get('max_loss')) ?? known?.maxLossSeconds,
+      journal: journalIn(options?.get('journal')) ?? known?.journal,
       services: (known?.services ?? new Set<string>()).add(service),
     });
   }
@@ -204,40 +214,44 @@ export class Claims {
 
   /** `overlapping` has the services that can have several pods at once. */
   plans(namespace: string, project: string, overlapping: ReadonlySet<string>): ClaimPlan[] {
-    return Array.from(this.claims, ([name, { origin, bytes, points, maxLossSeconds, isSkipped, services }]) => {
-      const kept = this.kept(name);
-      const storageClassName = this.classOf(name);
-      const isShared = services.size > 1 || [...services].some((one) => overlapping.has(one));
-      const mode = isShared && !KEEPS_PODS_TOGETHER.has(storageClassName) ? 'ReadWriteMany' : 'ReadWriteOnce';
-      const storage = sizeText(bytes ?? DEFAULT_BYTES);
-      const grows = !kept || (bytes ?? 0) > requestedBytes(kept);
-      const directories = [...this.directoriesOf(name)].sort();
-      const volumes = this.imageVolumes.get(name);
-      const owners = this.ownersOf(name);
-      const files = this.files.get(name) ?? this.filesOf(name);
-      const annotations = {
-        [PROJECT_ANNOTATION]: project,
-        ...(points !== undefined && { [POINTS]: points }),
-        ...(maxLossSeconds !== undefined && { [MAX_LOSS_ANNOTATION]: String(maxLossSeconds) }),
-        ...(directories.length > 0 && { [DIRECTORIES_ANNOTATION]: JSON.stringify(directories) }),
-        ...(origin.startsWith('./') && { [DIRECTORY_ANNOTATION]: origin }),
-        ...(files !== undefined && { [FILES_ANNOTATION]: JSON.stringify(files) }),
-        ...(isSkipped && { [BACKUP_ANNOTATION.skip]: 'true' }),
-        ...(owners.size > 0 && { [OWNERS_ANNOTATION]: JSON.stringify(Object.fromEntries(owners)) }),
-        ...(volumes && { [IMAGE_VOLUMES_ANNOTATION]: JSON.stringify(volumes) }),
-      };
-      const object: PersistentVolumeClaim = {
-        apiVersion: 'v1',
-        kind: 'PersistentVolumeClaim',
-        metadata: { name, namespace, labels: { [PROJECT_LABEL]: objectName(project) }, annotations },
-        spec: {
-          accessModes: kept?.spec?.accessModes ?? [mode],
-          storageClassName,
-          resources: grows ? { requests: { storage } } : (kept.spec?.resources ?? {}),
-        },
-      };
-      return { object, origin, hasDefaultSize: bytes === undefined };
-    });
+    return Array.from(
+      this.claims,
+      ([name, { origin, bytes, points, maxLossSeconds, journal, isSkipped, services }]) => {
+        const kept = this.kept(name);
+        const storageClassName = this.classOf(name);
+        const isShared = services.size > 1 || [...services].some((one) => overlapping.has(one));
+        const mode = isShared && !KEEPS_PODS_TOGETHER.has(storageClassName) ? 'ReadWriteMany' : 'ReadWriteOnce';
+        const storage = sizeText(bytes ?? DEFAULT_BYTES);
+        const grows = !kept || (bytes ?? 0) > requestedBytes(kept);
+        const directories = [...this.directoriesOf(name)].sort();
+        const volumes = this.imageVolumes.get(name);
+        const owners = this.ownersOf(name);
+        const files = this.files.get(name) ?? this.filesOf(name);
+        const annotations = {
+          [PROJECT_ANNOTATION]: project,
+          ...(points !== undefined && { [POINTS]: points }),
+          ...(maxLossSeconds !== undefined && { [MAX_LOSS_ANNOTATION]: String(maxLossSeconds) }),
+          ...(journal !== undefined && { [JOURNAL_ANNOTATION]: journal }),
+          ...(directories.length > 0 && { [DIRECTORIES_ANNOTATION]: JSON.stringify(directories) }),
+          ...(origin.startsWith('./') && { [DIRECTORY_ANNOTATION]: origin }),
+          ...(files !== undefined && { [FILES_ANNOTATION]: JSON.stringify(files) }),
+          ...(isSkipped && { [BACKUP_ANNOTATION.skip]: 'true' }),
+          ...(owners.size > 0 && { [OWNERS_ANNOTATION]: JSON.stringify(Object.fromEntries(owners)) }),
+          ...(volumes && { [IMAGE_VOLUMES_ANNOTATION]: JSON.stringify(volumes) }),
+        };
+        const object: PersistentVolumeClaim = {
+          apiVersion: 'v1',
+          kind: 'PersistentVolumeClaim',
+          metadata: { name, namespace, labels: { [PROJECT_LABEL]: objectName(project) }, annotations },
+          spec: {
+            accessModes: kept?.spec?.accessModes ?? [mode],
+            storageClassName,
+            resources: grows ? { requests: { storage } } : (kept.spec?.resources ?? {}),
+          },
+        };
+        return { object, origin, hasDefaultSize: bytes === undefined };
+      },
+    );
   }
 
   /** The class and access modes of such a claim cannot change, and it cannot shrink. */

@@ -34,12 +34,22 @@ const escaped = (text: string) => text.replace(/[.*[\]^$\\]/g, '\\$&');
 /** By path. The volumes of a node are renewed together, and share one reading until the event loop goes on. */
 const devices = new Map<string, string>();
 
-/** A volume of the btrfs that is mounted, or lies, at `mount`. */
-export async function poolWriters(mount: string, volume: string): Promise<string> {
+function poolDevice(mount: string): string {
   const device = devices.get(mount) ?? deviceAt(mount);
   if (devices.size === 0) process.nextTick(() => devices.clear());
   devices.set(mount, device);
-  return ` ${device} .*/volumes/${escaped(volume)}[/ ].* - btrfs `;
+  return device;
+}
+
+/** The source of the mounts through which a journal serves a volume of that btrfs. */
+export const journalSource = (mount: string, volume: string): string => `${poolDevice(mount)}/${volume}`;
+
+export const journalWriters = (mount: string, volume: string): string =>
+  ` - fuse\\.skein ${escaped(journalSource(mount, volume))} `;
+
+/** A volume of the btrfs that is mounted, or lies, at `mount`, with or without a journal. */
+export async function poolWriters(mount: string, volume: string): Promise<string> {
+  return ` ${poolDevice(mount)} .*/volumes/${escaped(volume)}[/ ].* - btrfs \\|${journalWriters(mount, volume)}`;
 }
 
 function deviceAt(mount: string): string {

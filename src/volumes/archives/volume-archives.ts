@@ -42,6 +42,8 @@ export interface VolumeArchivesDeps extends ExpectedVolumeDeps, Pick<DirectorySa
    * false if there is none here.
    */
   readonly frozenCopy: (volume: string, orOutdated: boolean, use: (path: string) => Promise<void>) => Promise<boolean>;
+  /** The mount of the volume's journal, beside which nothing may write. */
+  readonly mountOf?: (volume: string) => Promise<string | undefined>;
   /** Whether this machine has the volume itself, not what it kept from before another took it. */
   readonly has: (volume: string) => Promise<boolean>;
   /** Whether this machine has only a copy of the volume, from which pods can go on. */
@@ -201,7 +203,10 @@ class VolumeArchives {
     const kept = await pool.find(volume);
     if (kept !== undefined) await refuseUnlessEmpty(volume, kept);
     const filling = { ...expected, archiveBytes, spared: SPARED_BY_LOAD };
-    if (await has(volume)) return this.filler.fill({ ...filling, name: volume, isInUse: true }, archive);
+    if (await has(volume)) {
+      const directory = await this.deps.mountOf?.(volume);
+      return this.filler.fill({ ...filling, name: volume, isInUse: true, ...(directory && { directory }) }, archive);
+    }
     // A volume that is not here yet gets its name when all files are in it: pods wait for that.
     const name = loadingNameOf(volume);
     await trash.put(volume, { cause: 'set-aside', reason: 'Overwritten', note: 'An archive was loaded in its place.' });

@@ -77,6 +77,8 @@ export interface ClaimVolumesDeps {
   readonly pool: Pick<VolumePool, 'find'>;
   /** Resolves when this machine may write to a volume that has copies, and has its data. */
   readonly acquire: (volume: string, directory: string) => Promise<void>;
+  /** Where the pod finds such a volume: at its subvolume, or at the mount of its journal. */
+  readonly pathFor?: (volume: string, subvolume: string, pod: Pod, directory: string) => Promise<string>;
   /** Resolves when the volume is not being rewound. */
   readonly whenSettled?: (volume: string) => Promise<void>;
   /** When this node last ended who writes to a volume; 0: never. */
@@ -131,7 +133,7 @@ export class ClaimVolumes implements ClaimMounter {
       const remote = await this.deps.mountShared?.(bound.metadata.name, bound.spec?.mountOptions ?? [], directory);
       if (remote !== undefined) return { path: remote, readOnly, isUnmanaged: true };
     }
-    const path = await this.pathOf(bound, directory);
+    const path = await this.pathOf(bound, pod, directory);
     const security = pod.spec?.securityContext;
     if (bound.spec?.hostPath ?? bound.spec?.nfs) return { path, readOnly, isUnmanaged: true };
     if (!readOnly && security && !isSharedOverNfs(bound)) await applyFsGroup(path, security, join(directory, 'owned'));
@@ -182,16 +184,18 @@ export class ClaimVolumes implements ClaimMounter {
     return { claim, bound };
   }
 
-  private async pathOf(volume: PersistentVolume, directory: string): Promise<string> {
+  private async pathOf(volume: PersistentVolume, pod: Pod, directory: string): Promise<string> {
     const { metadata, spec } = volume;
     if (spec?.hostPath) return this.deps.hostPath(spec.hostPath);
     if (spec?.local) return this.deps.hostPath({ path: spec.local.path, type: 'Directory' });
     if (spec?.nfs) return mountNfs(this.deps.command, spec.nfs, spec.mountOptions ?? [], join(directory, 'mount'));
     if (spec?.csi?.driver === SKEIN_DRIVER) {
       await this.deps.whenSettled?.(spec.csi.volumeHandle);
-      if (annotationOf(volume, COPIES) !== undefined) await this.deps.acquire(spec.csi.volumeHandle, directory);
-      const path = await this.deps.pool.find(spec.csi.volumeHandle);
-      if (path === undefined) throw new VolumeError(`the data of volume ${metadata.name} is not on this machine`);
+      const [name, hasCopies] = [spec.csi.volumeHandle, annotationOf(volume, COPIES) !== undefined];
+      if (hasCopies) await this.deps.acquire(name, directory);
+      const found = await this.deps.pool.find(name);
+      if (found === undefined) throw new VolumeError(`the data of volume ${metadata.name} is not on this machine`);
+      const path = (hasCopies && (await this.deps.pathFor?.(name, found, pod, directory))) || found;
       await shareWithContainers(this.deps.command, path);
       return path;
     }

@@ -45,6 +45,8 @@ export interface ImporterDeps {
   readonly clock: Clock;
   readonly command: Command;
   readonly pool: MachinePool;
+  /** The mount of the volume's journal, beside which nothing may write. */
+  readonly mountOf?: (volume: string) => Promise<string | undefined>;
   /** Whether this machine holds the Lease of a replicated volume. */
   readonly holds: (volume: string) => boolean;
   /** See `Replicator.outdateCopies`. */
@@ -148,7 +150,8 @@ export class Importer {
     if (!isReservedFor(volume, claim) || volume.spec?.csi?.driver !== SKEIN_DRIVER)
       throw new Refusal(`the claim ${claimName} has no volume of one of skein's own storage classes`);
     const name = volume.spec.csi.volumeHandle;
-    const [root, isReplicated] = [await pool.find(name), annotationOf(volume, COPIES) !== undefined];
+    const root = (await this.deps.mountOf?.(name)) ?? (await pool.find(name));
+    const isReplicated = annotationOf(volume, COPIES) !== undefined;
     if (root === undefined || (isReplicated && !holds(name)))
       throw new Refusal(`the volume of the claim ${claimName} is not written on this machine`);
     return { name, root, isReplicated, bytes: capacityOf(volume).value };

@@ -48,6 +48,7 @@ import {
   isDeletionRecorded,
   isReclaimedByDeletion,
 } from '../../api/storage/reclaim.js';
+import { isJournalValue, JOURNAL } from '../../api/storage/journal.js';
 import { DEFAULT_SYNC_SECONDS, leastLossSeconds, MAX_LOSS, MOST_LOSS_SECONDS } from '../../api/storage/max-loss.js';
 import { isReplaced } from '../../api/storage/staging.js';
 import { trashIdOf } from '../../api/storage/trash.js';
@@ -189,6 +190,7 @@ function check({ spec }: PersistentVolumeClaim): void {
 interface Parameters {
   readonly copies: number;
   readonly syncSeconds: number;
+  readonly journal?: string;
   readonly maxLossSeconds?: number;
   /** Present if pods wait for a lost machine instead of continuing from a copy. */
   readonly failover?: 'manual';
@@ -205,6 +207,7 @@ export function readParameters({ parameters = {} }: StorageClass): Parameters {
     copies = '0',
     syncSeconds = String(DEFAULT_SYNC_SECONDS),
     maxLossSeconds,
+    journal,
     directory = 'false',
     nfs = 'false',
     failover = 'automatic',
@@ -214,10 +217,12 @@ export function readParameters({ parameters = {} }: StorageClass): Parameters {
   if (unknown !== undefined)
     throw new PoolError(
       'ERR_POOL',
-      `unknown parameter ${unknown}: there are copies, syncSeconds, maxLossSeconds, failover, directory and nfs`,
+      `unknown parameter ${unknown}: there are copies, syncSeconds, maxLossSeconds, journal, failover, directory and nfs`,
     );
   if (failover !== 'automatic' && failover !== 'manual')
     throw new PoolError('ERR_POOL', `the parameter failover must be automatic or manual, not ${failover}`);
+  if (journal !== undefined && !isJournalValue(journal))
+    throw new PoolError('ERR_POOL', `the parameter journal must be fast, safe or off, not ${journal}`);
   for (const [name, value] of Object.entries({ directory, nfs })) {
     if (value !== 'true' && value !== 'false')
       throw new PoolError('ERR_POOL', `the parameter ${name} must be true or false, not ${value}`);
@@ -244,6 +249,7 @@ export function readParameters({ parameters = {} }: StorageClass): Parameters {
     ...(maxLossSeconds !== undefined && {
       maxLossSeconds: read(MAX_LOSS, maxLossSeconds, leastLossSeconds(interval), MOST_LOSS_SECONDS),
     }),
+    ...(journal && { journal }),
     ...(failover === 'manual' ? { failover } : {}),
   };
 }
@@ -252,7 +258,7 @@ export function volumeFor(
   claim: PersistentVolumeClaim,
   name: string,
   storageClass: Stored<StorageClass>,
-  { copies, syncSeconds, maxLossSeconds, failover, isDirectory }: Parameters,
+  { copies, syncSeconds, maxLossSeconds, journal, failover, isDirectory }: Parameters,
   nodeName: string,
 ): PersistentVolume {
   const { metadata, spec } = claim;
@@ -260,6 +266,7 @@ export function volumeFor(
   const volumeAttributes = {
     ...(copies > 0 ? { copies: String(copies), syncSeconds: String(syncSeconds) } : {}),
     ...(maxLossSeconds === undefined ? {} : { [MAX_LOSS]: String(maxLossSeconds) }),
+    ...(journal ? { [JOURNAL]: journal } : {}),
     ...(failover ? { failover } : {}),
     ...(isDirectory ? { [DIRECTORY]: 'true' } : {}),
     ...(willBeSharedOverNfs(claim, storageClass) ? { [NFS]: 'true' } : {}),

@@ -16,6 +16,7 @@ interface Mount {
   /** The directory of the file system that is shown. */
   readonly root: string;
   readonly point: string;
+  readonly source: string;
 }
 
 /** Reads mountinfo(5). */
@@ -27,6 +28,7 @@ function parseMounts(text: string): Mount[] {
       device: words[2] ?? '',
       root: words[3] ?? '',
       point: (words[4] ?? '').replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(parseInt(octal, 8))),
+      source: words.at(-2) ?? '',
     }));
 }
 
@@ -68,11 +70,18 @@ async function renew(point: string): Promise<void> {
   await (found.isDirectory() ? mkdir(point, { mode: found.mode }) : writeFile(point, '', { mode: found.mode }));
 }
 
-/** The volumes that any process has mounted. The kernel knows them also when the pool itself can no longer be read. */
-export async function mountedVolumes(mount: string): Promise<string[]> {
+/**
+ * The volumes that any process has mounted, also through a journal unless only `subvolumes` are asked for. The kernel
+ * knows them also when the pool itself can no longer be read.
+ */
+export async function mountedVolumes(mount: string, what: 'all' | 'subvolumes' = 'all'): Promise<string[]> {
   const device = await deviceAt(mount);
-  const mounts = [...(await ownMounts()), ...(await foreignMounts())].filter((one) => one.device === device);
-  const paths = mounts.map(({ root }) => root.split('/'));
+  const mounts = [...(await ownMounts()), ...(await foreignMounts())];
+  const journals = what === 'all' ? mounts.filter(({ source }) => source.startsWith(`${device}/`)) : [];
+  const paths = [
+    ...mounts.filter((one) => one.device === device).map(({ root }) => root.split('/')),
+    ...journals.map(({ source }) => ['', 'volumes', source.slice(device.length + 1)]),
+  ];
   return paths.flatMap(([, folder, name = '']) => (folder === 'volumes' && isVolumeName(name) ? [name] : []));
 }
 

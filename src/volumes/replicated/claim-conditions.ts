@@ -7,6 +7,7 @@ import { COPIED, COPY_TOO_SLOW, FAILED_OVER, nodesOfVolume, POD_CANNOT_FOLLOW } 
 import type { CopyState } from '../../api/storage/current-copies.js';
 import { FAIL_OVER, WRITER_NOT_READY } from '../../api/storage/failovers.js';
 import { reportsOf } from '../../api/storage/holder-reports.js';
+import { IN_SYNC_CONDITION, successorOf } from '../../api/storage/journal.js';
 import { acceptedCopiesOf, LEFT_BEHIND, mayLackWrites, writesSince } from '../../api/storage/lease-notes.js';
 import { maxLagSecondsOf, maxLossSecondsOf } from '../../api/storage/max-loss.js';
 import { acceptancePatch, failoverCommand } from '../../api/storage/pending-failovers.js';
@@ -30,7 +31,7 @@ export interface ClaimConditionsDeps {
   readonly users: Pick<VolumePods, 'obstacle' | 'arePinnedTo'>;
 }
 
-interface Statement {
+export interface Statement {
   readonly status: 'True' | 'False';
   readonly reason: string;
   readonly message: string;
@@ -39,6 +40,8 @@ interface Statement {
 
 /** A writer that has renewed its Lease since then speaks for itself, whether its node is ready or not. */
 const SILENT_MS = 8_000;
+/** A copy that is in sync has taken over by then, unless its log is damaged. */
+const REPLAY_MS = 60_000;
 
 export class ClaimConditions {
   constructor(
@@ -80,6 +83,15 @@ export class ClaimConditions {
     return this.set(volume, COPIED, { status: 'False', reason: POD_CANNOT_FOLLOW, message });
   }
 
+  /** For the writer. Undefined: the volume asks for no journal. */
+  async tellSync(volume: PersistentVolume, statement: Statement | undefined): Promise<void> {
+    if (statement) return this.set(volume, IN_SYNC_CONDITION, statement);
+    const claim = this.claimOf(volume);
+    const conditions = claim?.status?.conditions?.filter(({ type }) => type !== IN_SYNC_CONDITION) ?? [];
+    if (!claim || conditions.length === (claim.status?.conditions?.length ?? 0)) return;
+    await this.deps.client.updateStatus(PERSISTENTVOLUMECLAIMS, { ...claim, status: { ...claim.status, conditions } });
+  }
+
   private tellTooSlow(volume: PersistentVolume, behindMs: number | undefined, to: readonly string[]): Promise<void> {
     const state =
       behindMs === undefined
@@ -104,7 +116,8 @@ export class ClaimConditions {
       return this.set(volume, FAILED_OVER, { status: 'True', reason: 'WritesLeftBehind', message: left });
     const ready = nodesOfVolume(volume).filter((home) => isReady(nodes.get('', home)));
     // Nobody challenges an unfenced Lease.
-    const isSilent = isUnfenced(lease) || clock.nowMs() - silentSinceOf(lease) >= SILENT_MS;
+    const silentMs = ready.includes(successorOf(lease)) ? REPLAY_MS : SILENT_MS;
+    const isSilent = isUnfenced(lease) || clock.nowMs() - silentSinceOf(lease) >= silentMs;
     if (!isHeld || ready.includes(writer) || ready[0] !== this.node || !isSilent) return;
     const message = `node ${writer} is not ready, and the copy on ${this.node} lacks ${writesSince(writer, copiedAtMs.get(this.node), isIdle)}`;
     const waits = !isUnfenced(lease) && mayLackWrites(lease) && maxLossSecondsOf(volume, this.deps.claims) === 0;

@@ -81,6 +81,11 @@ export class CopyHomes {
     return planCopies(wanted, nodes.list(), clock.nowMs());
   }
 
+  suits(volume: PersistentVolume, name: string): boolean {
+    const node = this.deps.nodes.get('', name);
+    return node !== undefined && (this.deps.suitsPods?.(volume, node) ?? true);
+  }
+
   hasRecentCopy({ object, tracker }: Original, node: string): boolean {
     return tracker.isRecent(node, maxLagSecondsOf(object, this.deps.claims) * 1000, this.deps.clock.monotonicMs());
   }

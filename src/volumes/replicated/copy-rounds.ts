@@ -14,6 +14,7 @@ import { RECHECK_MS, type CopySender } from './copy-sender.js';
 import type { FinalCopies } from './final-copies.js';
 import type { Member } from './groups.js';
 import type { LastCopy } from './lag.js';
+import type { ReceivedLogs } from './lease-taker.js';
 import type { SnapshotStore } from './replica-disk.js';
 import { newestOf, oldestOf, type SnapshotNumber } from './snapshot-number.js';
 import type { Staleness } from './stale-snapshots.js';
@@ -31,6 +32,7 @@ export interface CopyRoundsDeps {
   /** Resolves when skein itself has stopped changing the volume, so that its final snapshot has all of it. */
   readonly leaveAlone?: (volume: string) => Promise<void>;
   readonly isPoolFailing?: () => Promise<boolean>;
+  readonly logs?: Pick<ReceivedLogs, 'list'> | undefined;
 }
 
 /** A volume while this node holds it. Times are monotonic. */
@@ -248,7 +250,8 @@ export class CopyRounds {
         // `lost-volumes.ts`.
         if (!newest) continue;
         // In a group it needs a snapshot of this term: the former writer may have a later one of the old.
-        if (state.group.length > 1) await leases.tryAcquire(volume);
+        // So it does if a log has writes that this snapshot lacks.
+        if (state.group.length > 1 || (await this.deps.logs?.list(volume))?.length) await leases.tryAcquire(volume);
         else if (leaving.includes(state)) await leases.release(volume, newest, grants);
       } else if (newest && newest.term > term) leases.raiseTerm(volume, newest.term);
       else {

@@ -40,6 +40,12 @@ export class CopyTracker {
     this.failing.delete(node);
   }
 
+  /** A journal has brought the copy up to date. */
+  confirm(node: string, nowMs: number): void {
+    const copy = this.copies.get(node);
+    if (copy && copy.takenMs >= this.replacedMs) this.copies.set(node, { ...copy, takenMs: nowMs });
+  }
+
   failed(node: string, nowMs: number, restMs: number): void {
     const sinceMs = this.failing.get(node)?.sinceMs ?? nowMs;
     this.failing.delete(node);

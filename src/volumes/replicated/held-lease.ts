@@ -43,6 +43,7 @@ export type OnDisk = Pick<
   | 'hasVolume'
   | 'snapshots'
   | 'lineage'
+  | 'logs'
   | 'isReadOnly'
   | 'isCsi'
   | 'isDevice'
@@ -80,6 +81,13 @@ const PROGRESS_MS = 7_000;
 export class HeldLease {
   /** The first renewal thaws the writers that an earlier agent has frozen. */
   notes: LeaseNotes = { [STOPPED_AT]: '' };
+  /** What the next write says about the copy that is in sync. */
+  mark: string | undefined;
+  /**
+   * Invariant: unless this is true, the stored Lease has no mark, and no write with one can still arrive. An earlier
+   * agent may have sent one, except for a Lease that is unfenced.
+   */
+  private mayBeMarked: boolean;
   /** The members of which this machine had no data when it looked. */
   readonly missing = new Set<string>();
   /** By member, the least snapshot to write with the next renewal. The highest counts. */
@@ -110,6 +118,7 @@ export class HeldLease {
   ) {
     this.tenure = new TenureTracker(deps.clock, isUnfenced, (what) => void this.endAfterBug(what));
     this.fence = new LeaseFence(deps, this.tenure, { name: group.name, volumes: group.volumes });
+    this.mayBeMarked = !deps.isTaken && !isUnfenced;
     this.lineage = lineageOf(group.lease);
     this.members = lineagesIn(group);
   }
@@ -226,6 +235,14 @@ export class HeldLease {
       if (stored && wanted && compareNumbers(stored, wanted) >= 0) return;
     }
     throw new VolumeError(`the write lease of volume ${this.group.name} was changed meanwhile`);
+  }
+
+  /** Resolves when no copy counts as in sync, and none will until {@link mark} is set again. */
+  async clearMark(): Promise<void> {
+    this.mark = undefined;
+    // The first write fails if another client has annotated the Lease.
+    for (let tries = 0; tries < 3 && this.mayBeMarked; tries++) await this.inTurn(() => this.renew());
+    if (this.mayBeMarked) throw new VolumeError(`the write lease of volume ${this.group.name} was changed meanwhile`);
   }
 
   /** @param isAbandoned the writers were killed, and no snapshot has their last writes. */
@@ -399,6 +416,8 @@ export class HeldLease {
       least: newestOf([this.least, this.floor].filter((one) => one !== undefined)),
       notes: this.notes,
       isUnfenced,
+      // One of two peers must be able to go on alone without a majority.
+      mark: isUnfenced ? undefined : this.mark,
       isQuiet: tenure.isChecked && !isCsi && !tenure.isAnswering && mayBeQuiet?.(this.group.name) === true,
       members: this.members,
     };
@@ -433,10 +452,13 @@ export class HeldLease {
     if (!isUnfenced) await this.armGuard();
     const askedMs = clock.monotonicMs();
     this.tenure.writeSent();
-    const written = await writer.hold(volume, this.lease, { ...this.terms(), term, isUnfenced });
+    const mark = isUnfenced ? undefined : this.mark;
+    this.mayBeMarked ||= mark !== undefined;
+    const written = await writer.hold(volume, this.lease, { ...this.terms(), term, isUnfenced, mark });
     if (this.tenure.hasEnded) return;
     if (written) {
       this.group = { ...this.group, lease: written };
+      this.mayBeMarked = mark !== undefined;
       this.tenure.written(isUnfenced && isInEveryMajority());
       return this.renewed(askedMs);
     }

@@ -27,6 +27,7 @@ import {
   COPIED_AT,
   copiedAtOf,
   GIVE_UP,
+  IN_SYNC,
   INCOMPLETE,
   INSTANCE,
   isTorn,
@@ -36,12 +37,14 @@ import {
   MEMBERS,
   QUIET,
   RECORD,
+  REPLAYED,
   STOPPED_AT,
   UNCHANGED,
   UNFENCED,
   writesSince,
   type LeaseNotes,
 } from '../../api/storage/lease-notes.js';
+import { markOf } from '../../api/storage/journal.js';
 import { isPointer } from '../../api/storage/volume-groups.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import { headOf, isOfOtherTerm, lineageText, MAX_TERMS, parseLineage, positionOf, type Lineage } from './lineage.js';
@@ -173,6 +176,8 @@ export interface Local {
   readonly snapshots: readonly SnapshotNumber[];
   /** The lineage stored on this machine's disk. */
   readonly lineage?: Lineage;
+  /** The logs of a journal that this machine has received. */
+  readonly logs?: readonly string[];
   /** The pool refuses writes. */
   readonly isReadOnly?: boolean;
   /** The data is not on any machine, but where all reach it: a CSI driver's. */
@@ -254,7 +259,8 @@ function planFor(lease: Lease | undefined, local: Local, idleMs: number): Claime
   // A disk from before the first snapshot may be all that is left.
   if (!newest && local.hasVolume && stateOf(lease) === 'given-up') return AS_IT_IS;
   if (!newest) return wait(`this machine has no copy of the volume, node ${last} had it last`);
-  if (stateOf(lease) === 'rolled-back' && !isAtLeast(newest, newestKnownOf(lease)) && idleMs < VOLUME_TAKEOVER_MS)
+  const isNewest = isAtLeast(newest, newestKnownOf(lease)) || isInSync(lease, local);
+  if (stateOf(lease) === 'rolled-back' && !isNewest && idleMs < VOLUME_TAKEOVER_MS)
     return wait('another machine may have a newer copy', VOLUME_TAKEOVER_MS - idleMs);
   const isForeign = isOfOtherTerm(lineageOf(lease), positionOf(local.lineage ?? [], newest));
   if (isTorn(lease) && !isLoaded(lease, local))
@@ -267,10 +273,10 @@ function planFor(lease: Lease | undefined, local: Local, idleMs: number): Claime
   const orCommand = 'it waits for that node, or for `skein volume failover`';
   if (isForeign || !(isAccepted || isAtLeast(newest, leastOf(lease))))
     return wait(`the copy on this machine is older than what node ${last} has: ${orCommand}`);
-  if (!mayLose && !hasAllWrites(lease, newest))
+  if (!mayLose && !hasAllWrites(lease, local))
     return wait(`the copy on this machine may lack the last writes of node ${last}: ${orCommand}`);
   const isExpected = !isAccepted && !local.isLastGone && !local.isLastRemoved && (local.bootingMs ?? 0) > 0;
-  if (lease.spec?.holderIdentity && isExpected)
+  if (lease.spec?.holderIdentity && isExpected && !isInSync(lease, local))
     return wait(`the cluster has just started, and node ${last} has the newest data: it gets some minutes to boot`);
   return { type: 'take', from: newest };
 }
@@ -325,6 +331,8 @@ export interface Tenure {
   readonly least: SnapshotNumber | undefined;
   readonly isUnfenced: boolean;
   readonly isQuiet?: boolean;
+  /** See {@link IN_SYNC}. */
+  readonly mark?: string | undefined;
   /** The other volumes of its group. */
   readonly members?: Lineages;
   /** The Lease stands by while one of these volumes has a record that lists it. */
@@ -347,7 +355,18 @@ export function heldLease(lease: Lease, tenure: Tenure): Lease {
     owners,
     notes = {},
   } = tenure;
-  const own = [LEAST_SNAPSHOT, LINEAGE, UNFENCED, INCOMPLETE, QUIET, CHALLENGED, MEMBERS, RECORD, LOSS_ACCEPTED];
+  const own = [
+    LEAST_SNAPSHOT,
+    LINEAGE,
+    UNFENCED,
+    INCOMPLETE,
+    QUIET,
+    CHALLENGED,
+    MEMBERS,
+    RECORD,
+    LOSS_ACCEPTED,
+    IN_SYNC,
+  ];
   const kept = Object.entries({ ...lease.metadata.annotations, ...notes }).filter(
     ([name, value]) => !own.includes(name) && (value !== '' || !(name in notes)),
   );
@@ -361,6 +380,7 @@ export function heldLease(lease: Lease, tenure: Tenure): Lease {
   if (records.length > 0) annotations[RECORD] = records.join();
   if (tenure.isUnfenced) annotations[UNFENCED] = 'true';
   if (tenure.isQuiet) annotations[QUIET] = 'true';
+  if (tenure.mark !== undefined) annotations[IN_SYNC] = tenure.mark;
   return {
     ...lease,
     metadata: { ...lease.metadata, annotations, ...(owners.length > 0 && { ownerReferences: [...owners] }) },
@@ -387,8 +407,10 @@ export function changeOf(
     least,
     isUnfenced: unfenced,
     notes = {},
-  }: Pick<Tenure, 'term' | 'lineage' | 'least' | 'isUnfenced' | 'notes'>,
+    mark,
+  }: Pick<Tenure, 'term' | 'lineage' | 'least' | 'isUnfenced' | 'notes' | 'mark'>,
 ): 'none' | 'progress' | 'other' {
+  if (mark !== noteOf(lease, IN_SYNC)) return 'other';
   const changed = Object.entries(notes).flatMap(([name, value]) => ((noteOf(lease, name) ?? '') === value ? [] : name));
   const before = leastOf(lease);
   const isSameLeast = least && before ? compareNumbers(least, before) === 0 : least === before;
@@ -407,7 +429,9 @@ export function releasedLease(
   incomplete?: 'true' | 'rolled-back',
 ): Lease {
   const lineage = lineageOf(lease);
-  const notes = [MEMBERS, ...GROUP_NOTES, ...(final && !incomplete ? [] : [COPIED_AT, UNCHANGED])];
+  const notes = [MEMBERS, REPLAYED, ...GROUP_NOTES, ...(final && !incomplete ? [] : [COPIED_AT, UNCHANGED])];
+  // Nothing was acknowledged without the marked copy, whatever has happened to the holder's disk.
+  if (incomplete) notes.push(IN_SYNC);
   // A volume that is given up for a failover still has to be taken.
   if (!final) notes.push(LOSS_ACCEPTED);
   const annotations = {
@@ -458,9 +482,16 @@ function wholeAt(lease: Lease): SnapshotNumber | undefined {
   return head.count <= stoppedAt.count + 1 ? stoppedAt : undefined;
 }
 
-export function hasAllWrites(lease: Lease, newest: SnapshotNumber | undefined): boolean {
+/** Whether the Lease marks this machine's log, which then has every acknowledged write that its snapshot lacks. */
+export function isInSync(lease: Lease, { node, logs = [], snapshots }: Local): boolean {
+  const mark = markOf(lease);
+  const since = parseNumber(mark?.since);
+  return mark?.node === node && logs.includes(mark.log) && since !== undefined && isAtLeast(newestOf(snapshots), since);
+}
+
+export function hasAllWrites(lease: Lease, local: Local): boolean {
   const whole = wholeAt(lease);
-  return whole !== undefined && isAtLeast(newest, whole);
+  return (whole !== undefined && isAtLeast(newestOf(local.snapshots), whole)) || isInSync(lease, local);
 }
 
 /** Tells users which writes a failover to this node leaves behind. */

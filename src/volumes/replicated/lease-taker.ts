@@ -2,27 +2,50 @@
  * Takes the Lease of a group when {@link planGroup} allows it: challenges its holder, begins a new term, and makes the
  * volumes from their snapshots. `holdings.ts` keeps the Lease from then on.
  */
-import { COPIED_AT, GIVE_UP, LEFT_BEHIND, STOPPED_AT, UNCHANGED } from '../../api/storage/lease-notes.js';
+import { errorText } from '../../base/log.js';
+import { markOf } from '../../api/storage/journal.js';
+import {
+  acceptedCopiesOf,
+  COPIED_AT,
+  GIVE_UP,
+  LEFT_BEHIND,
+  REPLAYED,
+  STOPPED_AT,
+  UNCHANGED,
+} from '../../api/storage/lease-notes.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
+import { VolumeError } from '../volume-error.js';
 import { lineageFrom, lineagesFrom } from './group-writer.js';
 import type { Group } from './group.js';
-import { planGroup, type GroupStep, type Survey } from './groups.js';
+import { planGroup, type GroupStep, type Member, type Survey } from './groups.js';
 import type { Holdings, HoldingsDeps } from './holdings.js';
 import {
   beyond,
   hasAllWrites,
+  isInSync,
   lastHolderOf,
   leastAfterTaking,
   leftBehind,
+  lineageOf,
   needsChallenge,
   stateOf,
   termOf,
 } from './lease-plan.js';
 import type { LeaseSurveyor } from './lease-surveyor.js';
 import type { LeaseWriter } from './lease-writer.js';
+import { termText } from './lineage.js';
 import { newestOf, oldestOf, type SnapshotNumber } from './snapshot-number.js';
 
+/** The logs of journals that this machine has received. */
+export interface ReceivedLogs {
+  list(volume: string): Promise<string[]>;
+  /** Seals the volume's logs and replays them, for `restore`. Throws unless a `marked` one continues the snapshot. */
+  replay(member: Member, marked: string | undefined): Promise<unknown>;
+  drop(volume: string): Promise<void>;
+}
+
 export interface LeaseTakerDeps extends HoldingsDeps {
+  readonly logs?: ReceivedLogs | undefined;
   /** Clears away the volume itself, so that it can be made from this snapshot. */
   readonly discard: (volume: string, from: SnapshotNumber) => Promise<void>;
   /** Makes the volume from a snapshot. */
@@ -39,7 +62,7 @@ interface Deps extends LeaseTakerDeps {
   readonly writer: LeaseWriter;
 }
 
-const PLAN_AGAIN: GroupStep = { type: 'wait', why: 'the majority was lost for a while', forMs: 500 };
+const PLAN_AGAIN: GroupStep = { type: 'wait', why: 'the cluster or this disk has changed meanwhile', forMs: 500 };
 
 export class LeaseTaker {
   private readonly challenging = new Set<string>();
@@ -79,6 +102,7 @@ export class LeaseTaker {
     if (step.type === 'wait' && members[0]?.local.isOtherInstance) this.challenge(group.name, group.lease);
     if (step.type === 'held') await (await holdings.adopt(group))?.confirm();
     if (step.type !== 'take') return step;
+    if (!(await this.replayLogs(group, step))) return PLAN_AGAIN;
     // What was written here before others had the volume must be gone first: an agent that is killed between the two
     // would go on with it.
     for (const one of step.restored) await discard(one.volume, one.number);
@@ -88,6 +112,32 @@ export class LeaseTaker {
     for (const one of step.restored) await restore(one.volume, one.number);
     await holdings.held.get(volume)?.prepare();
     return step;
+  }
+
+  /**
+   * The logs are sealed before the Lease is taken. Their writer then acknowledges nothing until it has written the
+   * Lease, which makes the taking fail. Resolves with false if they were given up instead.
+   */
+  private async replayLogs({ lease, volumes }: Group, step: GroupStep & { type: 'take' }): Promise<boolean> {
+    const { log, logs } = this.deps;
+    try {
+      for (const member of step.restored) {
+        const local = step.members.find(({ volume }) => volume === member.volume)?.local;
+        const marked = lease && local && isInSync(lease, local) ? markOf(lease)?.log : undefined;
+        if (local?.logs?.length) await logs?.replay(member, marked);
+      }
+      return true;
+    } catch (cause) {
+      const text = `the log of its last writes cannot be replayed: ${errorText(cause)}`;
+      if (!acceptedCopiesOf(lease).includes(this.node) && stateOf(lease) !== 'given-up')
+        throw new VolumeError(`${text}. It waits for node ${lastHolderOf(lease)}, or for \`skein volume failover\``, {
+          cause,
+        });
+      log.warn('a volume goes on from its snapshot', { volume: volumes.join(), reason: text });
+      // The snapshots are of one instant only without all logs.
+      for (const volume of volumes) await logs?.drop(volume);
+      return false;
+    }
   }
 
   /**
@@ -111,8 +161,9 @@ export class LeaseTaker {
     }
     const askedMs = clock.monotonicMs();
     const last = lastHolderOf(lease) ?? this.node;
+    const isReplayed = lease && members.every(({ local }) => isInSync(lease, local));
     const isWhole =
-      lease?.spec?.holderIdentity && members.every(({ local }) => hasAllWrites(lease, newestOf(local.snapshots)));
+      isReplayed || (lease?.spec?.holderIdentity && members.every(({ local }) => hasAllWrites(lease, local)));
     const isFailover = last !== this.node && least?.term === term && !isWhole;
     const left = lease && isFailover && stateOf(lease) !== 'rolled-back' ? leftBehind(lease, this.node) : '';
     const moved = last === this.node ? {} : { [COPIED_AT]: '', [UNCHANGED]: '', [LEFT_BEHIND]: left };
@@ -125,7 +176,12 @@ export class LeaseTaker {
       isUnfenced: false,
       // A group that joins after it was surveyed must stay outside.
       members: lineagesFrom(volumes.slice(1), (one) => lineageFrom(diskOf(one), term, id)),
-      notes: { [GIVE_UP]: '', [STOPPED_AT]: '', ...moved },
+      notes: {
+        [GIVE_UP]: '',
+        [STOPPED_AT]: '',
+        ...moved,
+        ...(isReplayed && { [REPLAYED]: termText(lineageOf(lease)) }),
+      },
     });
     if (!written) return false;
     await holdings.track({ ...group, lease: written }, { isTaken: true }).taken(askedMs);

@@ -122,7 +122,10 @@ export class LeaseWriter {
   async hold(
     volume: string,
     lease: Lease | undefined,
-    terms: Pick<Tenure, 'term' | 'lineage' | 'least' | 'isUnfenced' | 'isQuiet' | 'members' | 'records' | 'notes'>,
+    terms: Pick<
+      Tenure,
+      'term' | 'lineage' | 'least' | 'isUnfenced' | 'isQuiet' | 'members' | 'records' | 'notes' | 'mark'
+    >,
     isPrevious = this.keepsPreviousLayout([lease]),
   ): Promise<Lease | undefined> {
     const { client, clock, instance } = this.deps;

@@ -22,6 +22,13 @@ export const MAX_TERMS = 16;
 
 export const lineageText = (lineage: Lineage): string => lineage.map((one) => `${numberText(one)}/${one.id}`).join();
 
+/** Names the current term. */
+export const termText = (lineage: Lineage): string =>
+  lineage
+    .slice(-1)
+    .map(({ term, id }) => `${term}/${id}`)
+    .join();
+
 /** Empty for anything that is not a whole lineage. */
 export function parseLineage(text: string | undefined): Lineage {
   const lineage: Term[] = [];

@@ -7,6 +7,7 @@ import type { Clock } from '../../base/clock.js';
 import { withTimeout } from '../../base/timeout.js';
 import { capacityOf } from '../../api/storage/claims.js';
 import { isPreviousLayout } from '../../api/previous-release.js';
+import { REPLAYED } from '../../api/storage/lease-notes.js';
 import { isBeingReclaimed } from '../../api/storage/reclaim.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { PersistentVolume } from '../../api/types/core-v1.js';
@@ -14,7 +15,7 @@ import type { Informer, Lister } from '../../client/informer.js';
 import type { Disposal } from '../trash/trash.js';
 import { leaseIn, setText, type Member, type SnapshotSet } from './groups.js';
 import { finalSnapshotOf, lastHolderOf, lineageOf, termOf } from './lease-plan.js';
-import { descendsFrom, positionOf, type Lineage } from './lineage.js';
+import { descendsFrom, positionOf, termText, type Lineage } from './lineage.js';
 import type { ReplicaDisk } from './replica-disk.js';
 import { compareNumbers, newestOf, numberText, type SnapshotNumber } from './snapshot-number.js';
 import type { FromWorker } from './snapshots.js';
@@ -269,7 +270,17 @@ export class LocalReplica {
       isKept &&= ancestor !== undefined && (await disk.isAllIn(other, ancestor));
     }
     if (!isKept) for (const other of rest) this.needed.add(other);
-    await disk.removeVolume(volume, isKept ? undefined : staleWriter(`It may have writes that no copy has. ${note}`));
+    await disk.removeVolume(volume, isKept ? undefined : await this.disposalOf(volume, note));
+  }
+
+  /** It expires like deleted data if a copy that was in sync has taken over from the term in which it was written. */
+  private async disposalOf(volume: string, note: string): Promise<Disposal> {
+    const { disk } = this.deps;
+    const replayed = this.deps.leases().leaseOf(volume)?.metadata.annotations?.[REPLAYED];
+    const [lineage, newest] = replayed ? [await disk.lineageOf(volume), newestOf(await disk.list(volume))] : [[]];
+    if (!newest || termText(lineage) !== replayed || newest.term > (lineage.at(-1)?.term ?? 0))
+      return staleWriter(`It may have writes that no copy has. ${note}`);
+    return { cause: 'deleted', reason: 'FormerWriter', note: `Its successor has every acknowledged write. ${note}` };
   }
 
   /** The other volumes of the group that this node still has from its time as their writer. */

@@ -13,6 +13,7 @@ import { PERSISTENTVOLUMES } from '../../api/resource.js';
 import { annotationOf, BEHIND, COPIES, nodesOfVolume } from '../../api/storage/claims.js';
 import { copyStateOf, type CopyState } from '../../api/storage/current-copies.js';
 import { HOLDERS, reportsText, type HolderFault } from '../../api/storage/holder-reports.js';
+import { markOf, successorOf } from '../../api/storage/journal.js';
 import { maxLossSecondsOf, type ClaimSource } from '../../api/storage/max-loss.js';
 import { failoverCommand } from '../../api/storage/pending-failovers.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
@@ -58,6 +59,8 @@ export interface RedundancyDeps {
   readonly killWriters: (volume: string) => Promise<void>;
 }
 
+const LOOKS_IN_SYNC = 60_000 / CHECK_MS;
+
 interface Holding {
   readonly name: string;
   readonly volume: PersistentVolume;
@@ -68,6 +71,7 @@ interface Holding {
 export class Redundancy implements Service {
   readonly name = 'volumes/redundancy';
   private cancel: Cancel | undefined;
+  private looks = 0;
   private readonly running = new Set<string>();
   private readonly due = new Map<string, { readonly type: Repair['type']; readonly sinceMs: number }>();
   /** By damaged copy, what its writer had reported when the damage was found. No two clocks are compared. */
@@ -100,8 +104,10 @@ export class Redundancy implements Service {
       for (const name of known.keys()) if (!names.has(name)) known.delete(name);
     for (const one of relevant)
       if (!this.isHolder(one.volume)) this.begin('repair', one.name, () => this.reconcileMoved(one));
+    // The writes of a volume that is in sync are safe meanwhile.
+    const probesAll = ++this.looks % LOOKS_IN_SYNC === 0;
     const isInUse = ({ lease, volume }: Holding) =>
-      lease.spec?.holderIdentity === this.node || users.of(volume).length > 0;
+      (probesAll || !markOf(lease)) && (lease.spec?.holderIdentity === this.node || users.of(volume).length > 0);
     if (holdings.length === 0 && !health.failure) return;
     // Each probe costs a busy pool a commit.
     const checked = health.check(holdings.some(isInUse) && !this.deps.replicator.hasCopiedWithin(1.5 * CHECK_MS));
@@ -287,7 +293,9 @@ export class Redundancy implements Service {
     const outcome = members.every((one) => maxLossSecondsOf(one, this.deps.claims) > 0)
       ? `the volume moves to ${copy}. Writes that the copy lacks go to the trash of node ${this.node}`
       : `its pods stop until it works again. To go on from ${copy}, without the last writes, run "${failoverCommand(volume)}"`;
-    const text = `The volume pool of node ${this.node} ${failure}, so ${outcome}.`;
+    const successor = successorOf(leases.leaseOf(name));
+    const whole = successor && `the volume moves to its copy on ${successor}, with every acknowledged write`;
+    const text = `The volume pool of node ${this.node} ${failure}, so ${whole || outcome}.`;
     for (const one of members) warnClaim(events, one, 'VolumePoolFailed', text);
     await users.evict(volume, failure === 'does not answer');
   }

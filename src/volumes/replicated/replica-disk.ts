@@ -184,8 +184,12 @@ export class PoolReplicaDisk implements ReplicaDisk {
   }
 
   async restore(volume: string, from: SnapshotNumber, bytes: number): Promise<void> {
+    await this.restoreFrom(volume, await (await this.snapshots()).pathOf(volume, from), bytes);
+  }
+
+  async restoreFrom(volume: string, path: string, bytes: number): Promise<void> {
     const { pool } = await this.deps.pool.btrfs();
-    await pool.restore(volume, bytes, await (await this.snapshots()).pathOf(volume, from));
+    await pool.restore(volume, bytes, path);
   }
 
   async removeVolume(volume: string, disposal: Disposal | undefined): Promise<void> {

@@ -20,6 +20,7 @@ import type { Client } from '../../client/client.js';
 import type { EventRecorder } from '../../client/event-recorder.js';
 import { Informer, type Lister } from '../../client/informer.js';
 import { loadingNameOf } from '../archives/volume-archives.js';
+import { Journals, type JournalsDeps } from '../journal/journals.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { LocalPoints } from '../points/local-points.js';
 import { PoolPointDisk } from '../points/pool-point-disk.js';
@@ -33,7 +34,7 @@ import type { SnapshotSet } from './groups.js';
 import { volumeOfLease } from './lease-plan.js';
 import type { LocalReplica } from './local-replica.js';
 import { receiptFiles } from './receipts.js';
-import { PoolReplicaDisk, type PoolReplicaDiskDeps } from './replica-disk.js';
+import { PoolReplicaDisk, type PoolReplicaDiskDeps, type ReplicaDisk } from './replica-disk.js';
 import {
   createReplication,
   hasItself,
@@ -50,7 +51,10 @@ import type { WriteLeases } from './write-leases.js';
 import { directoryWriters, poolWriters } from '../../platform/host/writers.js';
 import type { NodeCalls } from '../../client/node-calls/calls.js';
 
-export interface ReplicatedVolumesDeps extends Pick<ReplicationDeps, 'leaveAlone' | 'majorityView' | 'isRestarting'> {
+export interface ReplicatedVolumesDeps
+  extends
+    Pick<ReplicationDeps, 'leaveAlone' | 'majorityView' | 'isRestarting'>,
+    Pick<JournalsDeps, 'podNetworkAddress'> {
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Logger;
@@ -80,6 +84,7 @@ export class ReplicatedVolumes implements Receiver {
   /** The services, in start order. */
   readonly services: readonly Service[];
   readonly freezes: Freezes;
+  readonly journals: Journals;
   readonly leases: WriteLeases;
   readonly replicator: Replication['replicator'];
   readonly liveness: Replication['liveness'];
@@ -93,6 +98,8 @@ export class ReplicatedVolumes implements Receiver {
   private readonly informer: Informer<Lease>;
   private readonly guard: WriterGuard;
   private readonly disk: PoolReplicaDisk;
+  /** The same disk, for whatever must see the volumes as their journals leave them. */
+  private readonly disks: ReplicaDisk;
   private readonly replica: LocalReplica;
   private readonly transport: CopyTransport;
   /** By their subjects, the writers of the directories that are being frozen. */
@@ -118,13 +125,29 @@ export class ReplicatedVolumes implements Receiver {
     this.disk = new PoolReplicaDisk({ ...deps, snapshots: () => this.snapshots() });
     this.transport = new CopyTransport(deps.calls);
     this.pointDisk = new PoolPointDisk({ ...deps, snapshots: () => this.snapshots() });
-    this.points = new LocalPoints(this.pointDisk, this.disk);
+    const killUsers = (volume: string, mounts: string) => this.guard.kill(volume, mounts);
+    const journals = new Journals(
+      { ...deps, disk: this.disk, killUsers, replication: () => replication },
+      node,
+      dataDir,
+    );
+    this.journals = journals;
+    this.points = new LocalPoints(this.pointDisk, journals.guarded(this.disk));
+    this.disks = this.points.guarded();
     const classes = (this.classes = new Informer(deps, STORAGECLASSES));
-    const { services, informer, leases, liveness, replica, replicator, users } = createReplication(
+    const replication: Replication = createReplication(
       {
         ...deps,
-        disk: this.points.guarded(),
-        guard: this.guard,
+        disk: this.disks,
+        daemons: journals.daemonSet,
+        logs: journals.logs,
+        leaveAlone: async (volume) => {
+          await journals.release(volume);
+          await deps.leaveAlone?.(volume);
+        },
+        guard: Object.assign(Object.create(this.guard) as WriterGuard, {
+          end: (volume: string) => journals.daemons.kill(volume).then(() => this.guard.end(volume)),
+        }),
         beforeFreeze: () => this.freezes.commandsStarted(),
         receipts: receiptFiles(dataDir),
         transport: this.transport,
@@ -134,17 +157,20 @@ export class ReplicatedVolumes implements Receiver {
         },
         used: async () => [...(await volumeUses(dataDir)), ...(deps.otherUses?.() ?? [])],
         // Those that wait for the disk cannot exit, but never return to their program.
-        killWriters: async (volume) =>
-          this.guard.kill(volume, await poolWriters(pool.mount, volume)).catch((error: unknown) => {
+        killWriters: async (volume) => {
+          await journals.daemons.kill(volume);
+          await this.guard.kill(volume, await poolWriters(pool.mount, volume)).catch((error: unknown) => {
             if (!(error instanceof GuardError) || error.reason !== 'EAGAIN') throw error;
-          }),
+          });
+        },
       },
       node,
     );
+    const { services, informer, leases, liveness, replica, replicator, users } = replication;
     [this.informer, this.leases, this.replica, this.replicator] = [informer, leases, replica, replicator];
     this.liveness = liveness;
     this.users = users;
-    this.services = [...services, classes];
+    this.services = [journals, ...services, classes];
     const has = (volume: string) => this.has(volume);
     const othersLease = (volume: string) => this.othersLease(volume);
     const parts = { ...deps, disk: this.disk, transport: this.transport, informer, leases, has, othersLease };
@@ -250,7 +276,7 @@ export class ReplicatedVolumes implements Receiver {
    */
   async has(volume: string): Promise<boolean> {
     await this.informer.synced;
-    return hasItself(volume, this.leases, this.disk);
+    return hasItself(volume, this.leases, this.disks);
   }
 
   private async othersLease(volume: string): Promise<Lease | undefined> {
@@ -261,9 +287,11 @@ export class ReplicatedVolumes implements Receiver {
   /** Moves the volume, or this machine's newest copy of it, to the trash, and removes everything else of it. */
   async forget(volume: string, disposal: Disposal): Promise<void> {
     const note = disposal.note ?? 'This is a copy. It may lack the last writes.';
+    const forgetJournal = await this.journals.forget(volume);
     await this.points.drop(volume);
     if (!(await this.has(volume))) await this.userSnapshots.remove(volume, { ...disposal, note });
     await this.deps.trash.put(volume, disposal);
+    await forgetJournal();
     await this.deps.trash.eraseScratch(loadingNameOf(volume));
     if (await this.deps.pool.hasBtrfs()) await (await this.snapshots()).forget(volume);
     await this.disk.saveLineage(volume, []);
@@ -280,7 +308,8 @@ export class ReplicatedVolumes implements Receiver {
 
   private async open(): Promise<Snapshots> {
     const { root } = await this.deps.pool.btrfs();
-    const snapshots = new Snapshots(this.deps.command, root, this.takeFrozen, this.deps.pool, this.deps.clock);
+    const { clock, command, pool } = this.deps;
+    const snapshots = new Snapshots(command, root, this.takeFrozen, pool, clock, this.journals.daemons);
     await snapshots.prepare();
     // Removes what an interrupted run left behind.
     await snapshots.forgetAll(CLONE);

@@ -18,6 +18,8 @@ import type { Random } from '../../base/random.js';
 import type { EventRecorder } from '../../client/event-recorder.js';
 import { ClusterLevel } from '../../client/cluster-level.js';
 import { Informer } from '../../client/informer.js';
+import type { NodeCalls } from '../../client/node-calls/calls.js';
+import { JournalKeeper, type DaemonSet } from '../journal/keeper.js';
 import { ClaimConditions, type ClaimConditionsDeps } from './claim-conditions.js';
 import { settingsOf } from './copy-homes.js';
 import { warnClaim } from './claim-events.js';
@@ -26,6 +28,7 @@ import { mayBeCutShort } from './departures.js';
 import type { OnDisk } from './held-lease.js';
 import { LastCopies, type LastCopiesDeps } from './last-copies.js';
 import { isRolledBack, isUnfenced, LEASE_NAMESPACE, leaseNameOf } from './lease-plan.js';
+import type { ReceivedLogs } from './lease-taker.js';
 import { Liveness, type LivenessDeps } from './liveness.js';
 import { LocalReplica } from './local-replica.js';
 import { lostVolumes } from './lost-volumes.js';
@@ -40,7 +43,7 @@ import { WriteLeases, type WriteLeasesDeps } from './write-leases.js';
 
 export interface ReplicationDeps
   extends
-    Omit<ReplicatorDeps, 'leases' | 'snapshots' | 'isHere' | 'onLag' | 'claims'>,
+    Omit<ReplicatorDeps, 'leases' | 'snapshots' | 'isHere' | 'onLag' | 'claims' | 'followerOf' | 'logs'>,
     Pick<RedundancyDeps, 'integrity' | 'killWriters'>,
     Pick<LivenessDeps, 'majorityView'>,
     Pick<LastCopiesDeps, 'isRestarting' | 'beforeFreeze'>,
@@ -51,6 +54,10 @@ export interface ReplicationDeps
   readonly volumes: Informer<PersistentVolume>;
   readonly disk: ReplicaDisk;
   readonly guard: Pick<WriterGuard, 'hold' | 'ensureDeadline' | 'pause' | 'paused' | 'end' | 'release'>;
+  /** Without these, volumes have no journal. */
+  readonly daemons?: DaemonSet | undefined;
+  readonly logs?: ReceivedLogs | undefined;
+  readonly calls?: NodeCalls;
   readonly hasMajority: () => boolean;
   readonly receipts: ReceiptStore;
   readonly instance: MachineInstance;
@@ -64,6 +71,8 @@ export interface Replication {
   /** The informer of all Leases in kube-system. */
   readonly informer: Informer<Lease>;
   readonly leases: WriteLeases;
+  readonly level: Pick<ClusterLevel, 'current'>;
+  readonly journal: Pick<JournalKeeper, 'goAlone'> | undefined;
   readonly replica: LocalReplica;
   readonly users: Pick<VolumePods, 'of'>;
   readonly liveness: Pick<Liveness, 'readFor'>;
@@ -84,7 +93,7 @@ export async function hasItself(volume: string, leases: WriteLeases, disk: Repli
 }
 
 async function surveyDisk(
-  deps: Pick<ReplicationDeps, 'claims' | 'disk' | 'volumes'> & {
+  deps: Pick<ReplicationDeps, 'claims' | 'disk' | 'logs' | 'volumes'> & {
     health: PoolHealth;
     informer: Informer<Lease>;
     isGone: (node: string) => boolean;
@@ -112,6 +121,7 @@ async function surveyDisk(
     hasVolume,
     snapshots,
     lineage,
+    ...(deps.logs && { logs: await deps.logs.list(name) }),
     isReadOnly: health.failure === 'does not answer' || (await disk.isReadOnly()),
   };
 }
@@ -183,11 +193,15 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
       isStalled: () => health.isStalled,
       isPoolFailing: () => health.isFailing(),
       staysInUse: (volume) => users.of(volume).some(({ metadata }) => !metadata.deletionTimestamp),
+      followerOf: (volume) => journal?.followerOf(volume),
       suitsPods: (volume, other) => users.suit(volume, other),
       onLag: (volume, lag) => conditions.tellLag(volume, lag, (registeredPeers()?.length ?? Infinity) > 2),
     },
     node,
   );
+  const { calls, daemons } = deps;
+  const journal: JournalKeeper | undefined =
+    calls && daemons && new JournalKeeper({ ...deps, calls, daemons, leases, replicator, conditions }, node);
   const lost = lostVolumes({ ...deps, informer, leases, replica, replicator, local, health }, node);
   const redundancy = new Redundancy(
     { ...deps, informer, leases, replica, health, users, conditions, replicator, isGone, stopWriters },
@@ -195,8 +209,19 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
   );
   const moved = new MovedCopies({ ...deps, leases, replica }, node);
   const lastCopies = new LastCopies({ ...deps, leases, replicator }, node);
-  const services = [leases, replicator, lost, redundancy, moved, pods, level, informer, lastCopies];
-  return { services, informer, leases, replica, replicator, lastCopies, liveness, users };
+  const services = [
+    leases,
+    replicator,
+    ...(journal ? [journal] : []),
+    lost,
+    redundancy,
+    moved,
+    pods,
+    level,
+    informer,
+    lastCopies,
+  ];
+  return { services, informer, leases, level, journal, replica, replicator, lastCopies, liveness, users };
 }
 
 /** Connects the Leases to the guard, and to the Events of the claims. */

@@ -7,6 +7,7 @@ import type { Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
 import type { Labels, Metrics } from '../../base/metrics.js';
 import type { Stored } from '../../api/object.js';
+import { isReady } from '../../api/readiness.js';
 import { isSharedOverNfs, nodesOfVolume, SKEIN_DRIVER } from '../../api/storage/claims.js';
 import { reportsOf } from '../../api/storage/holder-reports.js';
 import {
@@ -21,7 +22,9 @@ import { maxLagSecondsOf } from '../../api/storage/max-loss.js';
 import { isBeingReclaimed } from '../../api/storage/reclaim.js';
 import type { PersistentVolume } from '../../api/types/core-v1.js';
 import { VolumeError } from '../volume-error.js';
-import { CopyHomes, settingsOf, type CopyHomesDeps } from './copy-homes.js';
+import type { Copies } from '../journal/plan.js';
+import { behindOf, CopyHomes, lacksCopy, settingsOf, type CopyHomesDeps } from './copy-homes.js';
+import { isNotReadyFor } from './copy-plan.js';
 import { CopyRounds, type CopyRoundsDeps, type Progress } from './copy-rounds.js';
 import { CopySender, type CopySenderDeps } from './copy-sender.js';
 import { CopyTracker } from './copy-tracker.js';
@@ -47,6 +50,8 @@ export interface ReplicatorDeps extends PartsDeps, StaleSnapshotsDeps {
   readonly staysInUse?: (volume: PersistentVolume) => boolean;
   /** Whether the pool completes no writes now, so that the copies fall no further behind. */
   readonly isStalled?: () => boolean;
+  /** The node whose log of the volume is whole and advances, and whether that log is due for a round. */
+  readonly followerOf?: (volume: string) => { readonly node: string; readonly isLong: boolean } | undefined;
   /** Told again and again how far behind the copies may be. */
   readonly onLag: (volume: Stored<PersistentVolume>, lag: Lag) => Promise<void>;
 }
@@ -56,6 +61,8 @@ export type CopyState = 'copied' | 'pending' | 'no-machine' | 'refused';
 
 interface Held extends Progress {
   telling: boolean;
+  /** When a copy was last asked for. */
+  wantedMs: number;
   /** Labels of its lag among the metrics. */
   shownAs?: Labels;
   readonly sinceMs: number;
@@ -64,6 +71,10 @@ interface Held extends Progress {
 /** A first copy that takes longer is missed. */
 const FIRST_COPY_MS = 10_000;
 const TICK_MS = 500;
+/** With a journal, rounds only shorten its log and repair what that has got wrong. */
+const LOGGED_ROUND_MS = 300_000;
+/** A log ends if its node is not ready for this long, even if nothing is written. */
+const UNFIT_MS = 10_000;
 /** Rounds at this interval replace their snapshots as soon as a measurement could. */
 const SHORT_INTERVAL_MS = 10_000;
 /** A volume that could not be compared for this long beyond its interval no longer counts as idle. */
@@ -119,7 +130,7 @@ export class Replicator implements Service {
   copyNow(name: string): () => CopyState {
     const state = this.held.get(name);
     const sinceMs = this.deps.clock.monotonicMs();
-    if (state) state.nextMs = Math.min(state.nextMs, sinceMs);
+    if (state) Object.assign(state, { nextMs: Math.min(state.nextMs, sinceMs), wantedMs: sinceMs });
     return () => this.copyState(name, sinceMs);
   }
 
@@ -155,6 +166,28 @@ export class Replicator implements Service {
   /** The newest snapshot of a volume that another machine has. */
   newestCopy(name: string): SnapshotNumber | undefined {
     return this.held.get(name)?.tracker.newest();
+  }
+
+  newestAt(name: string, node: string): SnapshotNumber | undefined {
+    return this.held.get(name)?.tracker.newestAt(node);
+  }
+
+  /** Which nodes could take the logs of a group. */
+  copiesOf(group: readonly string[]): Copies {
+    const { clock, nodes } = this.deps;
+    const members = this.membersOf(group);
+    if (members.length < group.length) return { following: [], isUnfit: () => false };
+    const { targets, kept } = this.homes.plan(members);
+    const suits = (node: string) => members.every(({ object }) => this.homes.suits(object, node));
+    const follows = (node: string) =>
+      isReady(nodes.get('', node)) && kept.includes(node) && members.every(({ tracker }) => tracker.follows(node));
+    const following = targets.filter(follows).sort((a, b) => Number(suits(b)) - Number(suits(a)));
+    const isUnfit = (node: string) =>
+      !kept.includes(node) ||
+      isNotReadyFor(nodes.get('', node), UNFIT_MS, clock.nowMs()) ||
+      members.some((one) => lacksCopy(one, node)) ||
+      (!suits(node) && following.some(suits));
+    return { following, isUnfit };
   }
 
   /** Tells the Leases and the claims how far the copies have come. */
@@ -198,6 +231,7 @@ export class Replicator implements Service {
     try {
       this.finals.deliverAll();
       this.refresh();
+      for (const state of this.held.values()) this.relyOnLog(state);
       void this.stale.look(() => this.suspects());
       // Before nodes are known, every machine with a copy would seem to have left the cluster.
       if (this.held.size === 0 || !this.deps.nodes.get('', this.node)) return;
@@ -214,6 +248,27 @@ export class Replicator implements Service {
     } finally {
       this.ticking = false;
     }
+  }
+
+  /** A second copy has only what rounds bring it. */
+  private onlyFollowerOf(state: Held) {
+    const follower = this.deps.followerOf?.(state.volume);
+    return follower && this.homes.othersOf(state).join() === follower.node ? follower : undefined;
+  }
+
+  /** Counts a copy that a log keeps up to date as new, and puts its next round off. */
+  private relyOnLog(state: Held): void {
+    const follower = this.onlyFollowerOf(state);
+    if (!follower) return;
+    const { copied, object, quiet, stale, tracker, wantedMs } = state;
+    const nowMs = this.deps.clock.monotonicMs();
+    tracker.confirm(follower.node, nowMs);
+    // The rounds of an idle volume write nothing.
+    if (!copied || quiet || stale || behindOf(object).length > 0 || !tracker.follows(follower.node)) return;
+    if (follower.isLong) state.nextMs = Math.min(state.nextMs, Math.max(nowMs, copied.takenMs + SHORT_INTERVAL_MS));
+    else if (copied.takenMs >= wantedMs && nowMs - copied.takenMs < LOGGED_ROUND_MS)
+      if (this.homes.plan(this.membersOf(state.group)).targets.join() === follower.node)
+        state.nextMs = Math.max(state.nextMs, nowMs + 2 * TICK_MS);
   }
 
   /** The volumes whose snapshots no round is about to replace. */
@@ -266,7 +321,7 @@ export class Replicator implements Service {
       if (known) Object.assign(known, { object, term });
       else {
         const group = leases.groupOf(volume).volumes;
-        const times = { sinceMs: now, nextMs: now, pausedUntilMs: now };
+        const times = { sinceMs: now, nextMs: now, pausedUntilMs: now, wantedMs: now };
         const copies = {
           tracker: new CopyTracker(now - this.inheritedAgeMs(volume)),
           instants: new Map(),
@@ -395,7 +450,7 @@ export class Replicator implements Service {
     });
     const { namespace = '', name = '' } = object.spec?.claimRef ?? {};
     state.shownAs ??= { namespace, persistentvolumeclaim: name };
-    this.lag.set((now - copied.takenMs) / 1000, state.shownAs);
+    this.lag.set(this.deps.followerOf?.(volume) ? 0 : (now - copied.takenMs) / 1000, state.shownAs);
   }
 
   private async tell(state: Held): Promise<void> {
@@ -408,7 +463,8 @@ export class Replicator implements Service {
       const sentTo = this.sender.targetsOf(volume).filter((node) => !failing.includes(node));
       const following = nodesOfVolume(object).filter((node) => tracker.follows(node));
       const receivers = this.deps.isStalled?.() ? [] : [...new Set([...following, ...sentTo])].sort();
-      const behindMs = copied && mostBehindMs(copied, settingsOf(object).syncMs, now);
+      const { syncMs } = settingsOf(object);
+      const behindMs = this.deps.followerOf?.(volume) ? syncMs : copied && mostBehindMs(copied, syncMs, now);
       await this.deps.onLag(object, { behindMs, heldMs: now - sinceMs, receivers });
       if (this.busy.has(volume) && this.deps.leases.isRenewed(volume)) await this.homes.noteOverdue(state, receivers);
     } catch (error) {

@@ -40,6 +40,20 @@ export interface FromWorker extends Omit<Untrusted, 'signal'> {
 /** Takes the snapshots while the writers of all the volumes are frozen. */
 export type TakeFrozen = (snapshots: readonly { volume: string; source: string; path: string }[]) => Promise<void>;
 
+/** A snapshot that is about to be taken. */
+export interface Shot extends Member {
+  readonly source: string;
+  readonly path: string;
+}
+
+/** The journals of this machine. A volume whose log is under way gets no numbered snapshot without a cut in that. */
+export interface Cuts {
+  flush(volume: string): Promise<void>;
+  needsCut(volumes: readonly string[]): boolean;
+  /** `take` resolves with the snapshot's UUID. */
+  cut(shots: readonly Shot[], take: (shot: Shot) => Promise<Uint8Array>): Promise<void>;
+}
+
 interface Found {
   readonly number: SnapshotNumber;
   readonly path: string;
@@ -54,7 +68,7 @@ export class Snapshots {
   private readonly fromWorkers = new Map<string, AbortController>();
   /** By volume, the snapshot that waits for the rest of its set. */
   private readonly staged = new Map<string, SnapshotNumber>();
-  /** The paths that {@link sendAgainst} is reading as a base, once for each stream. */
+  /** The paths that {@link sendAgainst} and {@link whileKept} are reading, once for each use. */
   private readonly bases: string[] = [];
   private readonly renames: Renames;
   private readonly turns = new KeyedMutex();
@@ -71,6 +85,7 @@ export class Snapshots {
     private readonly takeFrozen: TakeFrozen = () => Promise.reject(new Error('writers cannot be frozen here')),
     room?: PoolSpace,
     clock?: Clock,
+    private readonly cuts?: Cuts,
   ) {
     this.shared = clock && { writeBack: new SharedStep(clock), naming: new SharedStep(clock) };
     this.renames = new Renames(root);
@@ -132,17 +147,20 @@ export class Snapshots {
     checkVolumeName(as);
     const path = join(this.own, `${as}@${numberText(number)}`);
     if (await exists(path)) return;
+    await this.cuts?.flush(volume);
+    if (as === volume && this.cuts?.needsCut([volume])) return this.takeTogether([{ volume, number }]);
     await this.subvolumes.take(join(this.root, 'volumes', volume), path);
   }
 
   /**
    * Takes snapshots of several volumes at one instant, all or none. btrfs cannot do that, so the writers are frozen
-   * meanwhile.
+   * meanwhile, or their journals hold their changes.
    */
   async takeTogether(set: readonly (Member & { readonly as?: string })[]): Promise<void> {
     for (const { volume } of set) checkVolumeName(volume);
     const parts = set.map((one) => ({
       volume: one.volume,
+      number: one.number,
       source: join(this.root, 'volumes', one.volume),
       path: join(this.own, memberText({ ...one, volume: one.as ?? one.volume }) + NEW),
     }));
@@ -151,10 +169,14 @@ export class Snapshots {
       for (const path of paths) if (await exists(path)) await this.delete(path);
     };
     await clear();
+    for (const { volume } of set) await this.cuts?.flush(volume);
     // This shortens the freeze.
     await writeBack(this.command, this.root);
+    const take = ({ source, path }: Shot) =>
+      this.subvolumes.take(source, path).then(() => this.subvolumes.uuidOf(path));
+    const numbered = set.flatMap(({ volume, as = volume }) => (as === volume ? volume : []));
     try {
-      await this.takeFrozen(parts);
+      await (this.cuts?.needsCut(numbered) ? this.cuts.cut(parts, take) : this.takeFrozen(parts));
     } catch (error) {
       await clear();
       throw error;
@@ -193,6 +215,17 @@ export class Snapshots {
     const found = (await this.find(volume)).find((one) => compareNumbers(one.number, number) === 0);
     if (found) return found.path;
     throw new Error(`there is no snapshot ${numberText(number)} of ${volume} on this machine`);
+  }
+
+  async uuidOf(volume: string, number: SnapshotNumber): Promise<Uint8Array> {
+    return this.subvolumes.uuidOf(await this.pathOf(volume, number));
+  }
+
+  /** Gives `use` the paths of snapshots, which are not pruned meanwhile. */
+  async whileKept<T>(volume: string, numbers: readonly SnapshotNumber[], use: (paths: string[]) => Promise<T>) {
+    const paths = await Promise.all(numbers.map((number) => this.pathOf(volume, number)));
+    this.bases.push(...paths);
+    return use(paths).finally(() => paths.forEach((path) => this.bases.splice(this.bases.indexOf(path), 1)));
   }
 
   /** Streams a snapshot, or its delta from an earlier one if given. The stream fails if btrfs does. */

@@ -277,6 +277,20 @@ export class WriteLeases implements Service {
     await held.commitLeast();
   }
 
+  /** From the next renewal on, the record of exactly this group has the mark. */
+  setMark(group: readonly string[], mark: string | undefined): void {
+    const held = this.held.get(group[0] ?? '');
+    if (held?.group.volumes.join() === group.join()) held.mark = mark;
+  }
+
+  /** See {@link HeldLease.clearMark}. */
+  async clearMark(group: readonly string[]): Promise<void> {
+    const held = this.held.get(group[0] ?? '');
+    if (held?.group.volumes.join() !== group.join())
+      throw new VolumeBusyError(`the write lease of volume ${group.join()} is changing`);
+    await held.clearMark();
+  }
+
   /** Freezes the volume's writers for as long as this agent lives. */
   async freeze(volume: string): Promise<void> {
     await this.holdings.freeze(volume);

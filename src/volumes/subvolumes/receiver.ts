@@ -38,6 +38,8 @@ const maxLinkedBytes = (volumeBytes: number) => 4 * volumeBytes + 256 * MIB;
 const SPARED_SHARE = 0.1;
 /** Takes the place of that share if it is less. */
 const SPARED_BYTES = 2 ** 30;
+export const roomForCopies = ({ freeBytes, totalBytes }: { freeBytes: number; totalBytes: number }): number =>
+  freeBytes - Math.min(totalBytes * SPARED_SHARE, SPARED_BYTES);
 /** Within a cluster, a copy of up to this size is tried even if it takes from that reserve. */
 const SMALL_BYTES = 4 * MIB;
 /** A stream waits for the pool to grow each time that this much has arrived. */
@@ -144,8 +146,8 @@ export class Receiver {
   /** Passes bytes on, and fails before they take the last room from the volumes of this machine. */
   private async meter(sender: Sender): Promise<Transform> {
     // The bytes are counted here, because btrfs does not report what it has not written yet.
-    const { freeBytes, totalBytes } = await this.room.space();
-    const limit = this.bytesReceived + freeBytes - Math.min(totalBytes * SPARED_SHARE, SPARED_BYTES);
+    const room = roomForCopies(await this.room.space());
+    const limit = this.bytesReceived + room;
     const [small, most] = sender.trust === 'linked' ? [0, maxLinkedBytes(sender.bytes)] : [SMALL_BYTES, Infinity];
     let own = 0;
     const pass = async (chunk: Buffer, _encoding: BufferEncoding) => {

@@ -134,6 +134,9 @@ describe("a Compose project's data", () => {
     for (const text of ['10s', '169h'])
       assert.throws(() => project(`max_loss: ${text}`), /must be 0s, or from 30s to 168h/);
     assert.throws(() => project('max_loss: soon'), /a duration/);
+    assert.doesNotMatch(said(project('journal: true')), /wait for it/);
+    assert.match(said(project('journal: false')), /its volumes wait/);
+    assert.throws(() => project('journal: sometimes'), /must be true, false, fast or safe/);
   });
 
   describe('in volumes without a name', () => {

@@ -2,6 +2,7 @@
 import { LOCALHOST_PORTS } from '../../../api/skein/docker-annotations.js';
 import { scopeNamesOf } from '../../../api/skein/port-scope.js';
 import type { KubeObject } from '../../../api/object.js';
+import { JOURNAL_ANNOTATION } from '../../../api/storage/journal.js';
 import { ASYNC_CLASS, MAX_LOSS_ANNOTATION } from '../../../api/storage/max-loss.js';
 import type { PersistentVolumeClaim, Pod, Service } from '../../../api/types/core-v1.js';
 import type { Ingress } from '../../../api/types/networking-v1.js';
@@ -80,9 +81,10 @@ function acceptsLoss({ metadata, spec }: PersistentVolumeClaim): boolean {
   return chosen === undefined ? spec?.storageClassName === ASYNC_CLASS : chosen !== '0';
 }
 
-function failoversOf(claims: readonly PersistentVolumeClaim[]): string[] {
+function failoversOf(all: readonly PersistentVolumeClaim[]): string[] {
+  const claims = all.filter(({ metadata }) => (metadata.annotations?.[JOURNAL_ANNOTATION] ?? 'off') === 'off');
   const lossy = claims.filter(acceptsLoss).map(({ metadata }) => metadata.name);
-  const waits = `if a machine dies, ${lossy.length > 0 ? 'the other' : 'its'} volumes wait for it or for \`skein volume failover\`, because their copies lack the last writes`;
+  const waits = `if a machine dies, ${lossy.length > 0 || claims.length < all.length ? 'the other' : 'its'} volumes wait for it or for \`skein volume failover\`, because their copies lack the last writes`;
   const loses = `if a machine dies, these volumes fail over to copies and lose the last writes, even synced ones: ${lossy.join(', ')}`;
   return [...(lossy.length > 0 ? [loses] : []), ...(lossy.length < claims.length ? [waits] : [])];
 }

@@ -67,6 +67,16 @@ export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
     request: { line: 'PUT /skein/v1/volumes/data/3.17', body: 'snapshot' },
     ...succeeds(204),
   },
+  'journals.open': {
+    parameters: { volume: 'data', log: 'k3x', source: '10.244.1.1' },
+    request: { line: 'POST /skein/v1/volume-logs/data/k3x?source=10.244.1.1' },
+    ...answers('{"host":"10.244.2.1","port":40001,"key":"00ff"}'),
+  },
+  'journals.audit': {
+    parameters: { volume: 'data', log: 'k3x', from: '3.16', to: '3.17' },
+    request: { line: 'POST /skein/v1/volume-logs/data/k3x/audit?from=3.16&to=3.17' },
+    ...answers('{"difference":"\\"/rows\\" (content)"}'),
+  },
   'points.list': {
     ...posts('points/list', { volumes: ['data'], withSizes: true }),
     ...answers(

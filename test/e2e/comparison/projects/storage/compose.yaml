@@ -26,6 +26,7 @@ services:
               backup: true,
               points: false,
               max_loss: 0s,
+              journal: false,
               fill: true,
               on_conflict: service,
             },
@@ -55,7 +56,7 @@ volumes:
     {
       name: custom,
       driver: local,
-      x-skein: { size: 100m, storage_class: skein-local, backup: true, points: true, max_loss: 0s },
+      x-skein: { size: 100m, storage_class: skein-local, backup: true, points: true, max_loss: 0s, journal: false },
     }
   bare:
   outer:
