@@ -28,6 +28,7 @@ import { scheduler } from './scheduler.js';
 import { badLinkBench, encryptionBench, homeFailoverBench, sitesBench } from './sites.js';
 import { sleep } from './sleep.js';
 import { store } from './store.js';
+import { journal, journalWear } from './journal.js';
 import { volumes } from './volumes.js';
 import { watch } from './watch.js';
 import { witness } from './witness.js';
@@ -58,6 +59,8 @@ const BENCHES: readonly Bench[] = [
   failover,
   rebuild,
   volumes,
+  journal,
+  journalWear,
   pgbench,
   points,
   witness,

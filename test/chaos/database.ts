@@ -4,6 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { JOURNAL_ANNOTATION } from '../../src/api/storage/journal.js';
 import type { Cluster } from '../e2e/harness/cluster.js';
 import { run } from '../e2e/harness/command.js';
 import { eventually } from '../support/eventually.js';
@@ -19,6 +20,17 @@ const TOLD_MS = 5_000;
 
 export const ENGINES: Readonly<Record<string, Engine>> = { file: rowsFile, postgres };
 
+/** The engine on a volume that has a journal, and accepts no loss. */
+export const withJournal = (engine: Engine): Engine => ({
+  ...engine,
+  hasJournal: true,
+  manifest: async () =>
+    (await engine.manifest()).replace(
+      /volumes\.skein\.dev\/max-loss-seconds: ['"]60['"]/,
+      `${JOURNAL_ANNOTATION}: fast`,
+    ),
+});
+
 interface Row {
   readonly number: number;
   readonly atMs: number;
@@ -29,6 +41,8 @@ export class Database {
   readonly broken: string[] = [];
   private committed: Row[] = [];
   private number = 0;
+  /** The rows that were acknowledged, and those of them that have gone, whether that was allowed or not. */
+  readonly rows = { acknowledged: 0, missing: 0 };
   private port = 0;
   /** The host that is asked: the next one when it does not answer. */
   private host = 0;
@@ -83,7 +97,10 @@ export class Database {
 
   /** @param lostMachine a machine was out of reach: rows of the last `behindMs` before may be missing. */
   async judge(sinceMs: number, lostMachine: boolean, behindMs: number): Promise<void> {
-    const expected = this.committed.filter(({ atMs }) => !lostMachine || atMs < sinceMs - behindMs);
+    const expected = this.committed.filter(
+      ({ atMs }) => !lostMachine || this.engine.hasJournal || atMs < sinceMs - behindMs,
+    );
+    const asked = new Set(this.committed);
     const { value: rows } = await eventually('the rows can be read', 30_000, () =>
       this.ask((place) => this.engine.rows(place)),
     );
@@ -94,7 +111,9 @@ export class Database {
       this.broken.push(`database: ${missing.length} committed rows are missing, the first is ${first?.number}`);
     }
     // What may be missing is not expected for ever.
-    this.committed = this.committed.filter(({ number }) => there.has(number));
+    const kept = this.committed.filter((row) => there.has(row.number) || !asked.has(row));
+    this.rows.missing += this.committed.length - kept.length;
+    this.committed = kept;
   }
 
   private async write(signal: AbortSignal): Promise<void> {
@@ -108,15 +127,17 @@ export class Database {
     const number = ++this.number;
     const done = await this.ask((place) => this.engine.commit(place, number));
     if (done) this.committed.push({ number, atMs: performance.now() });
+    if (done) this.rows.acknowledged++;
     return done;
   }
 
   /** All hosts are of one kernel: processes that have the volume and are not frozen, by the device that they have it from. */
   private async watchWriters(signal: AbortSignal): Promise<void> {
-    const script = 'grep -Hs -- "/volumes/$0[/ ].* - btrfs " /proc/[0-9]*/mountinfo';
+    // The host has the mount of a journal too, so only a container's counts.
+    const script = 'grep -Hs -e "/volumes/$0[/ ].* - btrfs " -e " /data .* - fuse.skein .*/$0 " /proc/[0-9]*/mountinfo';
     while (!signal.aborted) {
       const { stdout } = await run('sh', ['-c', script, this.volume]);
-      const users = [...stdout.matchAll(/^\/proc\/(\d+)\/.* - btrfs (\S+)/gm)];
+      const users = [...stdout.matchAll(/^\/proc\/(\d+)\/.* - (?:btrfs|fuse\.skein) (\S+)/gm)];
       const devices = [...new Set(users.filter(([, pid]) => canRun(Number(pid))).map(([, , device]) => device))];
       if (devices.length > 1) this.broken.push(`database: two machines had the volume at once (${devices.join(', ')})`);
       await sleep(SAMPLE_MS, undefined, { signal }).catch(() => undefined);

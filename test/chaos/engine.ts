@@ -9,6 +9,8 @@ export interface Place {
 
 /** What the rows are kept by. */
 export interface Engine {
+  /** No acknowledged row may ever be missing. */
+  readonly hasJournal?: true;
   /** Its name, and that of its Service. Its claim is named `data`. */
   readonly statefulSet: string;
   /** Why it cannot be had on this machine. */

@@ -8,7 +8,7 @@ import { FAULTS as SECOND_FAULTS, type Fault } from './crowd/findings.js';
 import { HOGS, type Resource } from './crowd/hogs.js';
 import { crowdText } from './crowd/report.js';
 import { CrowdRun } from './crowd/run.js';
-import { Database, ENGINES } from './database.js';
+import { Database, ENGINES, withJournal } from './database.js';
 import { lateRounds, resultText, ROUNDS, runRounds, type Round } from './federation/rounds.js';
 import { BACKENDS } from './federation/shop.js';
 import { PATRONI_FAULTS, type PatroniFaultName } from './patroni/faults.js';
@@ -26,7 +26,7 @@ const HELP = `usage: scripts/chaos [--for 10m] [--seed N] [--hosts 3] [--faults 
        scripts/chaos --crowd [--resources disk,…] [--faults none,…] [--for 1m] [--patience N] [--database postgres] [--vm] [--out FILE]
 
 Runs a real cluster on hosts of its own (scripts/lab) under faults, while clients write, watch and call a Service through every
-peer, and a database commits rows on a volume with copies; then says what was promised and not kept. Exit code 1 when that is anything.
+peer, and a database commits rows on a volume with a journal; then says what was promised and not kept. Exit code 1 when that is anything.
 
 ${FAULT_KINDS.map((kind) => `  ${kind.padEnd(8)} ${FAULT_TEXTS[kind]}`).join('\n')}
 
@@ -217,7 +217,7 @@ await conclude(
     forMs,
     lastsMs: { least, most },
     limits: patientLimits(patience),
-    ...(withoutDatabase === undefined ? { database: engine } : {}),
+    ...(withoutDatabase === undefined ? { database: withJournal(engine) } : {}),
     log,
     signal: interrupt.signal,
     ...(kinds ? { kinds: kinds as FaultKind[] } : {}),

@@ -165,6 +165,8 @@ export class ChaosRun {
     ]);
     if (this.database && databaseMs === undefined) this.broken.push(`${describeFault(fault)}: the database is gone`);
     await this.database?.judge(fromMs, !keepsPods(fault), behindMs);
+    const rows = this.database?.rows;
+    if (rows) options.log(`  the database has acknowledged ${rows.acknowledged} rows, and ${rows.missing} are missing`);
     this.logTroubles(fromMs);
     const judgement = await this.judge();
     const left = await this.pods();
