@@ -91,8 +91,9 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
   const policies =
     network &&
     createPolicies({ ...deps, ...settings, nodes, network, calls: servers.calls, runtime: engine }, nodeName);
+  const runningPods = (): Pod[] => kubelet.running().map(({ pod }) => pod);
   const volumes = createNodeVolumes(
-    { ...deps, ...peersOf(settings), nodes, calls: servers.calls, podNetworkAddress },
+    { ...deps, ...peersOf(settings), nodes, calls: servers.calls, podNetworkAddress, runningPods },
     { ...config, nodeName },
   );
   // The features are inside the wait for policies, so that a permit to start is checked last.

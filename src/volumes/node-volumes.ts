@@ -87,6 +87,7 @@ export interface NodeVolumesDeps extends ComponentBase {
   readonly registeredPeers: () => readonly string[] | undefined;
   readonly hasMajority: () => boolean;
   readonly majorityView?: () => MajorityView | undefined;
+  readonly runningPods?: () => readonly Pod[];
   /** A node's address on the bridge of its pods. */
   readonly podNetworkAddress?: (node: Node) => string | undefined;
 }

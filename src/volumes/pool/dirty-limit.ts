@@ -5,13 +5,17 @@
  * It does nothing before Linux 6.2, which has no `strict_limit`, and on a btrfs that the pool shares with the machine.
  */
 import { writeFileSync } from 'node:fs';
+import { totalmem } from 'node:os';
+import type { Pod } from '../../api/types/core-v1.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { countersOf, readKernelFile, type DiskCounters } from '../../platform/host/disk-progress.js';
 import type { BtrfsCounters } from './btrfs-counters.js';
-import { FIRST_BYTES, nextDirtyLimit, SAMPLE_MS } from './dirty-plan.js';
+import { dirtyFloor, FIRST_BYTES, nextDirtyLimit, SAMPLE_MS } from './dirty-plan.js';
 
 export class DirtyLimit {
   private limitBytes = FIRST_BYTES;
+  private floorBytes = 0;
+  private readonly isCgroupV2 = readKernelFile('/sys/fs/cgroup/cgroup.controllers') !== undefined;
   private sample: { readonly device: string; readonly counters: DiskCounters } | undefined;
   private readonly directory: string;
   private isSupported: boolean;
@@ -25,7 +29,7 @@ export class DirtyLimit {
   }
 
   /** Must be called about once a second. At rest it reads one counter in the kernel's memory. */
-  adjust(): void {
+  adjust(pods: () => readonly Pod[]): void {
     if (!this.isSupported) return;
     try {
       const before = this.sample;
@@ -33,7 +37,8 @@ export class DirtyLimit {
       if (!before || !counters) return this.begin();
       if (counters.busyMs - before.counters.busyMs < SAMPLE_MS) return;
       const limitBytes = nextDirtyLimit(this.limitBytes, before.counters, counters);
-      if (limitBytes !== this.limitBytes) this.apply(limitBytes);
+      const floorBytes = this.isCgroupV2 ? dirtyFloor(pods(), totalmem()) : 0;
+      if (limitBytes !== this.limitBytes || floorBytes !== this.floorBytes) this.apply(limitBytes, floorBytes);
       this.sample = this.measure();
     } catch (error) {
       this.isSupported = false;
@@ -42,7 +47,7 @@ export class DirtyLimit {
   }
 
   private begin(): void {
-    this.apply(this.limitBytes);
+    this.apply(this.limitBytes, this.floorBytes);
     this.sample = this.measure();
   }
 
@@ -53,12 +58,12 @@ export class DirtyLimit {
     return counters && { device, counters };
   }
 
-  private apply(limitBytes: number): void {
-    this.limitBytes = limitBytes;
-    const isLimited = limitBytes !== Infinity && this.setMaxBytes(limitBytes);
+  private apply(limitBytes: number, floorBytes: number): void {
+    [this.limitBytes, this.floorBytes] = [limitBytes, floorBytes];
+    const isLimited = limitBytes !== Infinity && this.setMaxBytes(Math.max(limitBytes, floorBytes));
     if (!isLimited) this.set('max_ratio', 100);
     this.set('strict_limit', Number(isLimited));
-    this.log.debug('limited the unwritten data of the volume pool', { limitBytes });
+    this.log.debug('limited the unwritten data of the volume pool', { limitBytes, floorBytes });
   }
 
   /** False if the limit of the whole machine is lower. */

@@ -4,6 +4,8 @@
  * Linux lets a fifth of the memory wait for the disk, which is minutes of work for an SD card. A commit or a snapshot
  * waits behind all of it. So the limit follows the measured speed of the disk.
  */
+import type { Pod } from '../../api/types/core-v1.js';
+import { amountsOf } from '../../api/quota/amounts.js';
 import type { DiskCounters } from '../../platform/host/disk-progress.js';
 
 const MIB = 2 ** 20;
@@ -24,6 +26,25 @@ export const FIRST_BYTES = 16 * MIB;
 export const SAMPLE_MS = 250;
 /** With smaller requests on average, the disk's rate shows its latency and not its speed. */
 const BULK_REQUEST_BYTES = 128 * 1024;
+
+/** With less unwritten data than this, a container's writes crawl. */
+const LEAST_SHARE_BYTES = MIB;
+/** No container raises the limit further, because writers without a memory limit get all of it. */
+const MOST_FLOOR_BYTES = 64 * MIB;
+
+/**
+ * The lowest limit under which all these pods write well on cgroup v2. The kernel there gives a container the same share
+ * of the pool's limit as it has of the machine's memory.
+ */
+export function dirtyFloor(pods: readonly Pod[], machineBytes: number): number {
+  const limits = pods.flatMap(({ spec }) => {
+    const claims = spec?.volumes?.filter((one) => one.persistentVolumeClaim ?? one.ephemeral).map(({ name }) => name);
+    return [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])]
+      .filter(({ volumeMounts }) => volumeMounts?.some(({ name, readOnly }) => !readOnly && claims?.includes(name)))
+      .map(({ resources }) => amountsOf(resources?.limits ?? spec?.resources?.limits).get('memory')?.value || Infinity);
+  });
+  return Math.min(Math.round((LEAST_SHARE_BYTES * machineBytes) / Math.min(...limits)), MOST_FLOOR_BYTES);
+}
 
 /** Returns `Infinity` for no limit. Any writes can raise the limit, but only large ones lower it. */
 export function nextDirtyLimit(limitBytes: number, before: DiskCounters, after: DiskCounters): number {

@@ -4,6 +4,7 @@
  * tick reads five counters in the kernel's memory.
  */
 import type { Cancel, Clock } from '../../base/clock.js';
+import type { Pod } from '../../api/types/core-v1.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { EventRecorder, EventType } from '../../client/event-recorder.js';
@@ -14,6 +15,7 @@ export interface FileKeeperDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly events: Pick<EventRecorder, 'event'>;
+  readonly runningPods?: () => readonly Pod[];
   readonly pool: Pick<
     MachinePool,
     'poolFile' | 'dirtyLimit' | 'accounting' | 'isFileReadOnly' | 'isMisplaced' | 'moveToDevice'
@@ -60,7 +62,7 @@ export class FileKeeper implements Service {
 
   start(): Promise<void> {
     this.cancel = this.deps.clock.interval(REST_MS, () => {
-      this.deps.pool.dirtyLimit?.adjust();
+      this.deps.pool.dirtyLimit?.adjust(() => this.deps.runningPods?.() ?? []);
       void this.deps.pool.accounting?.adjust(this.deps.clock.monotonicMs());
       this.run();
     });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { FIRST_BYTES, nextDirtyLimit } from '../../../src/volumes/pool/dirty-plan.js';
+import { dirtyFloor, FIRST_BYTES, nextDirtyLimit } from '../../../src/volumes/pool/dirty-plan.js';
 
 const MIB = 2 ** 20;
 const REST = { readBytes: 0, writtenBytes: 0, writes: 0, inFlight: 0, busyMs: 0 };
@@ -13,6 +13,31 @@ function after(limit: number, mibPerSecond: number, requestKib: number, seconds 
 }
 
 describe("the limit of a pool's unwritten data", () => {
+  it('leaves a mebibyte to the writer with the least memory, within a bound', () => {
+    const pod = (
+      memory?: string,
+      readOnly = false,
+      source: object = { persistentVolumeClaim: { claimName: 'a' } },
+    ) => ({
+      metadata: {},
+      spec: {
+        volumes: [{ name: 'data', ...source }],
+        containers: [
+          { name: 'sidecar', resources: { limits: { memory: '8Mi' } } },
+          {
+            name: 'writer',
+            volumeMounts: [{ name: 'data', mountPath: '/data', readOnly }],
+            resources: { limits: { ...(memory && { memory }) } },
+          },
+        ],
+      },
+    });
+    const floor = (...pods: ReturnType<typeof pod>[]) => dirtyFloor(pods, 8192 * MIB) / MIB;
+    assert.equal(floor(pod('1Gi'), pod('256Mi'), pod()), 32);
+    assert.equal(floor(pod('16Mi')), 64);
+    assert.equal(floor(pod(), pod('256Mi', true), pod('256Mi', false, { emptyDir: {} })), 0);
+  });
+
   it('is up to two seconds of what the disk writes, and none for a fast disk', () => {
     assert.deepEqual(
       [1, 8, 24, 100, 1000].map((speed) => after(FIRST_BYTES, speed, 512) / MIB),
