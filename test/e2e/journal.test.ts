@@ -10,7 +10,8 @@ import { eventually } from '../support/eventually.js';
 import type { Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
 import { commandLine, MAIN } from './harness/program.js';
-import { loudlySkipped, note } from './harness/report.js';
+import { loudlySkipped } from './harness/report.js';
+import { assertInTime } from './harness/timing.js';
 
 const NAMESPACE = '/api/v1/namespaces/notes';
 /** It acknowledges a number, by printing it, once both volumes have it on their disks. */
@@ -144,21 +145,24 @@ describe('a project whose volumes have a journal', function () {
     await assertNothingIsMissing();
   });
 
-  it('fails over by itself with every acknowledged write when its machine loses power', async () => {
+  async function loseWriter() {
     const { writer, copy } = await inSync();
     const sinceMs = performance.now();
     await cluster.lab.cut(writer);
     await cluster.agent(writer).kill();
     await cluster.lab.run('kill', writer);
     await commitsAgain();
-    note(`rows again ${((performance.now() - sinceMs) / 1000).toFixed(1)} s after the machine was lost`);
+    const database = performance.now() - sinceMs;
     assert.equal((await pod()).spec.nodeName, `h${copy}`);
     await assertNothingIsMissing();
     await cluster.lab.run('reboot', writer);
     await cluster.lab.heal(writer);
     await cluster.agent(writer).start();
     await cluster.allReady();
-  });
+    return { database };
+  }
+
+  it('fails over in time, with every acknowledged write, when its machine loses power', () => assertInTime(loseWriter));
 
   it('goes on alone without its copy, which then does not take over', async () => {
     const { writer, copy } = await inSync();

@@ -148,6 +148,8 @@ describe('the callers of node methods', function () {
         'volumes.read',
         'volumes.clone',
         'volumes.receive',
+        'journals.open',
+        'journals.audit',
         'points.names',
         'points.receive',
         'images.status',
