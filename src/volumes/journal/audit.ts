@@ -4,6 +4,8 @@ import { lstat, open, readdir, readlink } from 'node:fs/promises';
 import { unlessMissing } from '../../base/expected-errors.js';
 
 const CHUNK_BYTES = 2 ** 20;
+/** Only the beginning of a larger file is compared, so that a sparse one cannot keep the audit busy. */
+const MAX_FILE_BYTES = 256 * CHUNK_BYTES;
 /** A directory's size, and every `ctime`, depend on how the tree came about. */
 const COMPARED = ['mode', 'uid', 'gid', 'mtimeNs'] as const;
 const COMPARED_OF_FILES = ['size', 'nlink', 'rdev'] as const;
@@ -28,11 +30,12 @@ async function hasSameContent(one: Buffer, other: Buffer): Promise<boolean> {
   await using first = await open(one);
   await using second = await open(other);
   const [a, b] = [Buffer.allocUnsafe(CHUNK_BYTES), Buffer.allocUnsafe(CHUNK_BYTES)];
-  for (;;) {
+  for (let offset = 0; offset < MAX_FILE_BYTES; offset += CHUNK_BYTES) {
     const [{ bytesRead }, { bytesRead: otherBytes }] = await Promise.all([first.read(a), second.read(b)]);
     if (!a.subarray(0, bytesRead).equals(b.subarray(0, otherBytes))) return false;
-    if (bytesRead === 0) return true;
+    if (bytesRead === 0) break;
   }
+  return true;
 }
 
 /** The first path at which they differ, and in what. Only files that either side has changed are read. */

@@ -57,6 +57,8 @@ export const FILES = {
 
 /** A request that names another log than the daemon's changes nothing. */
 export interface DaemonMethods {
+  /** Names the agent's process: see `daemon/waits.ts`. */
+  meet(request: { pid: number }): void;
   /** The log begins with the next cut. `source` is this machine's address. */
   attach(request: Pairing & Endpoint & { source: string }): Promise<void>;
   /** Changes wait from now on, until `cut` or `resume`, or until the agent leaves or takes too long. */

@@ -4,6 +4,7 @@
  * A daemon's mount stays after its death for as long as a pod may start a container on it, and the next one is mounted
  * on top. So no container ever finds an empty directory in place of its volume.
  */
+import { existsSync } from 'node:fs';
 import { mkdir, readdir, rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { waitAtMost } from '../../base/at-most.js';
@@ -26,6 +27,8 @@ export interface DaemonsDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly command: Command;
+  /** The agent's process. */
+  readonly pid?: number;
   /** A daemon has ended without being told to, also while no agent ran. */
   readonly onDeath: (volume: string) => void;
 }
@@ -126,7 +129,7 @@ export class Daemons implements Cuts {
     await control.closed;
   }
 
-  /** Ends every request that waits for the daemon. Until then, SIGKILL does not end a process that waits in fsync. */
+  /** Ends every request that waits for the daemon. */
   async kill(volume: string): Promise<void> {
     await this.adopt();
     const control = this.controls.get(volume);
@@ -178,6 +181,10 @@ export class Daemons implements Cuts {
 
   needsCut(volumes: readonly string[]): boolean {
     const running = volumes.filter((volume) => this.isRunning(volume));
+    // Such a snapshot would overtake the logs, and may lack what they have.
+    const isUnrecovered = (volume: string) =>
+      this.known.has(volume) && !running.includes(volume) && existsSync(join(this.directoryOf(volume), FILES.unsynced));
+    if (volumes.some(isUnrecovered)) throw new VolumeError('it has yet to be recovered from its journal');
     if (running.some((volume) => !this.statusOf(volume))) throw new VolumeError('the daemon of its journal hangs');
     return running.some((volume) => this.statusOf(volume)?.session);
   }
@@ -212,7 +219,10 @@ export class Daemons implements Cuts {
     });
     if (!control) return false;
     this.controls.set(volume, control);
-    await waitAtMost(this.deps.clock, ANSWER_MS, control.ready);
+    const { clock, pid } = this.deps;
+    // error-exempt: it fails only if the daemon has ended.
+    if (pid !== undefined) control.ask('meet', { pid }).catch(() => undefined);
+    await waitAtMost(clock, ANSWER_MS, control.ready);
     return true;
   }
 }

@@ -83,7 +83,7 @@ export class Journals implements Service {
     const snapshots = () => disk.snapshots();
     this.replays = new Replays({ ...deps, snapshots });
     const onDeath = (volume: string) => void this.orphaned.add(volume);
-    this.daemons = new Daemons({ ...deps, onDeath }, join(dataDir, 'volumes', 'journals'));
+    this.daemons = new Daemons({ ...deps, onDeath, pid: process.pid }, join(dataDir, 'volumes', 'journals'));
     const parts = { ...deps, snapshots, replays: this.replays, bytesOf: this.bytesOf };
     const roomBytes = async () => roomForCopies(await pool.space());
     this.logs = new CopyLogs(

@@ -14,6 +14,7 @@ import {
   UNCHANGED,
 } from '../../api/storage/lease-notes.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
+import { isUnusable } from '../journal/log/log-reader.js';
 import { VolumeError } from '../volume-error.js';
 import { lineageFrom, lineagesFrom } from './group-writer.js';
 import type { Group } from './group.js';
@@ -129,6 +130,7 @@ export class LeaseTaker {
       return true;
     } catch (cause) {
       const text = `the log of its last writes cannot be replayed: ${errorText(cause)}`;
+      if (!isUnusable(cause)) throw new VolumeError(text, { cause });
       if (!acceptedCopiesOf(lease).includes(this.node) && stateOf(lease) !== 'given-up')
         throw new VolumeError(`${text}. It waits for node ${lastHolderOf(lease)}, or for \`skein volume failover\``, {
           cause,

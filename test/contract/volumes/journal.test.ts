@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { constants, existsSync } from 'node:fs';
-import { link, mkdir, open, readdir, readFile, rename, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { link, mkdir, open, readdir, readFile, rename, rm, stat, symlink, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'node:tls';
@@ -121,11 +121,40 @@ const tree = async (path: string, ...times: 'times'[]) => (await python(WORK, 'l
     assert.deepEqual([await read('rows'), await read('more'), await taken('rows')], ['two', 'alone', 'one']);
   });
 
+  it('holds all changes while its log is halted, and ends only the waits of the agent and of the killed', async () => {
+    await pair.attach('fast');
+    for (const name of ['killed', 'patient', 'agent']) await commit(name, 'old');
+    await ask(VOLUME, 'halt', { log: pair.log });
+    await ask(VOLUME, 'meet', { pid: process.pid });
+    const [killed, patient] = [spawn('sync', [at('killed')]), spawn('truncate', ['-s', '1', at('patient')])];
+    const [death, end] = [once(killed, 'exit'), once(patient, 'exit')];
+    assert.equal(await truncate(at('agent')).catch((error: NodeJS.ErrnoException) => error.code), 'EIO');
+    killed.kill('SIGKILL');
+    assert.deepEqual(await death, [null, 'SIGKILL']);
+    await waiting(end);
+    await ask(VOLUME, 'detach', { log: pair.log });
+    assert.deepEqual(await end, [0, null]);
+    assert.deepEqual([await readFile(at('patient'), 'utf8'), await readFile(at('agent'), 'utf8')], ['o', 'old']);
+  });
+
+  it('replays and audits a huge sparse file without its holes', async () => {
+    await pair.attach('fast');
+    await using file = await open(at('sparse'), 'w');
+    for (let range = 1; range <= 66; range++) await file.write('x', range * 2 ** 34);
+    const punch = (ranges: number) => run('fallocate', '-p', '-l', String(ranges * 2 ** 34 + 4096), at('sparse'));
+    assert.throws(() => punch(66));
+    for (const ranges of [64, 65]) punch(ranges);
+    const from = newestOf(await pair.copy.disk.list(VOLUME))!;
+    const to = await pair.round();
+    await file.sync();
+    assert.equal(await pair.copy.logs.audit(VOLUME, pair.log, from, to), undefined);
+  });
+
   it('acknowledges nothing once the copy has sealed the log, and frees its writers when it is killed', async () => {
     await pair.attach('fast');
     await commit('rows', 'before');
-    assert.equal(await taken('rows'), 'before');
     const direct = await open(at('direct'), constants.O_WRONLY | constants.O_CREAT | constants.O_DSYNC);
+    assert.equal(await taken('rows'), 'before');
     const [synced, written] = await Promise.all([waiting(commit('rows', 'after')), waiting(direct.write('x'))]);
     assert.equal(pair.session?.isHalted, true);
     await pair.writer.daemons.kill(VOLUME);

@@ -24,6 +24,7 @@ export class Daemon {
   }
 
   readonly methods: DaemonMethods = {
+    meet: ({ pid }) => void (this.files.agent = pid),
     attach: (terms) =>
       this.inTurn(async () => {
         if (this.files.session) throw new Error('it has a log already');

@@ -16,7 +16,7 @@ const WRITE_KILLS_PRIVILEGES = 4;
 const XATTR_KILLS_SET_GID = 1;
 /** Offsets are exact up to here. */
 const MAX_FILE_BYTES = 2 ** 52;
-/** The last of these takes in the holes between the rest. */
+/** The commands of one request must fit into a frame. */
 const MAX_RANGES = 64;
 const ZEROS = Buffer.alloc(MAX_WRITE_BYTES);
 
@@ -133,6 +133,7 @@ export class FileChanges {
     if (mode & ~(KEEP_SIZE | PUNCH_HOLE | ZERO_RANGE)) return -errno.EOPNOTSUPP;
     if (fd < 0 || offset + length > MAX_FILE_BYTES) return Math.min(fd, 0) || -errno.EFBIG;
     const ranges = mode & (PUNCH_HOLE | ZERO_RANGE) && recorder.isOn ? dataIn(fd, offset, offset + length) : [];
+    if (ranges.length > MAX_RANGES) return -errno.EOPNOTSUPP;
     const error = call(SYS.fallocate, fd, mode, offset, length);
     // After a failure the range is undefined, and the next round makes the two sides equal again.
     if (error === 0) for (const [from, to] of ranges) recorder.zeros(node, from, to - from);
@@ -160,11 +161,10 @@ export class FileChanges {
 /** The parts of a range that are no holes. A replay writes zeros over them, which must not fill a sparse file. */
 function dataIn(fd: number, start: number, end: number): [from: number, to: number][] {
   const ranges: [number, number][] = [];
-  for (let at = start; at < end;) {
+  for (let at = start; at < end && ranges.length <= MAX_RANGES;) {
     const from = call(SYS.lseek, fd, at, SEEK_DATA);
     if (from === -errno.ENXIO || checked('a search for data', from) >= end) break;
-    const isLast = ranges.length === MAX_RANGES;
-    at = checked('a search for a hole', isLast ? call(SYS.lseek, fd, 0, 2) : call(SYS.lseek, fd, from, SEEK_HOLE));
+    at = checked('a search for a hole', call(SYS.lseek, fd, from, SEEK_HOLE));
     ranges.push([from, Math.min(at, end)]);
   }
   return ranges;

@@ -3,7 +3,7 @@
  * during a cut, while the log is behind, and while the guard has made the subvolume read-only.
  */
 import { constants, fdatasync, fsync } from 'node:fs';
-import type { Clock } from '../../../base/clock.js';
+import type { Cancel, Clock } from '../../../base/clock.js';
 import type { Random } from '../../../base/random.js';
 import { readNumber } from '../log/commands.js';
 import { FileChanges } from './file-changes.js';
@@ -17,6 +17,7 @@ import {
   OP,
   opcodeOf,
   reply,
+  threadOf,
   uniqueOf,
   type Handler,
   type Outcome,
@@ -27,11 +28,13 @@ import { readHandlers } from './reads.js';
 import type { Recorder } from './recorder.js';
 import type { Session } from './session.js';
 import { call, checked, errno, isReadOnly, SYS } from './syscalls.js';
+import { errorOf, type Wait } from './waits.js';
 
 const DIRECT_AND_DURABLE = constants.O_DIRECT | constants.O_DSYNC;
 /** Answers from the copy get their turn after so many requests. */
 const REQUESTS_IN_TURN = 32;
 const FENCED_RETRY_MS = 200;
+const END_WAITS_MS = 1_000;
 
 export interface FileSystemDeps {
   readonly clock: Clock;
@@ -47,11 +50,14 @@ export class FileSystem {
   session: Session | undefined;
   /** A snapshot is being taken. */
   isHeld = false;
+  /** The process of the agent. */
+  agent: number | undefined;
   private isFenced = false;
+  private cancelEnding: Cancel | undefined;
   private readonly input = Buffer.alloc(MAX_MESSAGE_BYTES);
-  private readonly parked: Buffer[] = [];
+  private parked: (Wait & { readonly request: Buffer })[] = [];
   /** Each replies if its request is done, and returns whether it is. */
-  private waiting: (() => boolean)[] = [];
+  private waiting: (Wait & { readonly finish: () => boolean })[] = [];
   private readonly reads: Record<number, Handler | undefined>;
   private readonly changes: Record<number, Handler | undefined>;
   private readonly files: FileChanges;
@@ -77,14 +83,34 @@ export class FileSystem {
       if (length === -errno.EAGAIN || length === -errno.ENOENT || length === -errno.EINTR) return;
       const request = this.input.subarray(0, checked('a read of /dev/fuse', length));
       if (!this.changes[opcodeOf(request)]) this.answer(request, this.read(request));
-      else if (this.parked.length > 0 || !this.change(request)) this.parked.push(Buffer.from(request));
+      else if (this.parked.length > 0 || !this.change(request))
+        this.parked.push({ ...this.waitOf(request), request: Buffer.from(request) });
     }
   }
 
   /** Must be called when something that requests wait for may have happened. */
   wake(): void {
-    if (this.waiting.length > 0) this.waiting = this.waiting.filter((isDone) => !isDone());
-    for (let [next] = this.parked; next && this.change(next); [next] = this.parked) this.parked.shift();
+    if (this.waiting.length > 0) this.waiting = this.waiting.filter(({ finish }) => !finish());
+    for (let [next] = this.parked; next && this.change(next.request); [next] = this.parked) this.parked.shift();
+  }
+
+  private waitOf(request: Buffer): Wait {
+    this.cancelEnding ??= this.deps.clock.timer(END_WAITS_MS, () => this.endWaits());
+    return { unique: uniqueOf(request), thread: threadOf(request), sinceMs: this.deps.clock.monotonicMs() };
+  }
+
+  /** An error acknowledges nothing. */
+  private endWaits(): void {
+    const { clock, device } = this.deps;
+    const stuckAgent = this.session?.status.trouble === undefined ? undefined : this.agent;
+    const goesOn = (wait: Wait) => {
+      const error = errorOf(wait, clock.monotonicMs(), stuckAgent);
+      if (error !== 0) reply(device, wait.unique, error);
+      return error === 0;
+    };
+    [this.waiting, this.parked] = [this.waiting.filter(goesOn), this.parked.filter(goesOn)];
+    const isEmpty = this.waiting.length + this.parked.length === 0;
+    this.cancelEnding = isEmpty ? undefined : clock.timer(END_WAITS_MS, () => this.endWaits());
   }
 
   private answer(request: Buffer, outcome: Outcome): void {
@@ -145,7 +171,7 @@ export class FileSystem {
     if ((request.readUInt32LE(IN + 32) & DIRECT_AND_DURABLE) === DIRECT_AND_DURABLE)
       return this.sync(request, node, true, done);
     const hasRoom = this.session?.throttle(node, this.deps.recorder.bytes - before);
-    return hasRoom ? this.replyWhen(uniqueOf(request), hasRoom, done) : done();
+    return hasRoom ? this.replyWhen(request, hasRoom, done) : done();
   }
 
   /** The flush of btrfs and those of the log run side by side. */
@@ -153,7 +179,7 @@ export class FileSystem {
     const { session } = this;
     const isFlushed = session?.flush();
     const isLogged = () => this.session !== session || (isFlushed?.() ?? true);
-    if (session?.local?.replacesFsync) return this.replyWhen(uniqueOf(request), isLogged, done);
+    if (session?.local?.replacesFsync) return this.replyWhen(request, isLogged, done);
     const fd = this.deps.inodes.fdOf(node);
     if (fd < 0) return fd;
     let result: number | undefined;
@@ -164,12 +190,13 @@ export class FileSystem {
       this.wake();
     });
     const isDone = () => result !== undefined && isLogged();
-    return this.replyWhen(uniqueOf(request), isDone, () => result || done());
+    return this.replyWhen(request, isDone, () => result || done());
   }
 
-  private replyWhen(unique: bigint, isDone: () => boolean, result: () => number): Outcome {
+  private replyWhen(request: Buffer, isDone: () => boolean, result: () => number): Outcome {
     if (isDone()) return result();
-    this.waiting.push(() => isDone() && (reply(this.deps.device, unique, result()), true));
+    const wait = this.waitOf(request);
+    this.waiting.push({ ...wait, finish: () => isDone() && (reply(this.deps.device, wait.unique, result()), true) });
     return undefined;
   }
 }

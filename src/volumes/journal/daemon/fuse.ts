@@ -52,6 +52,7 @@ export type Handler = (request: Buffer, node: Inode) => Outcome;
 
 export const opcodeOf = (request: Buffer): number => request.readUInt32LE(4);
 export const uniqueOf = (request: Buffer): bigint => request.readBigUInt64LE(8);
+export const threadOf = (request: Buffer): number => request.readUInt32LE(32);
 export const nodeIdOf = (request: Buffer): number => readNumber(request, 16);
 
 /** The text that begins at `at`, with one character for each byte. */

@@ -36,7 +36,9 @@ export class Link {
   private socket: TLSSocket | undefined;
   private dialled: TLSSocket | undefined;
   private progressMs = 0;
-  private dialledMs = 0;
+  /** When it was dialled, or has last said anything. */
+  private heardMs = 0;
+  private redialMs = REDIAL_MS;
   private measured = 0;
   private cancelWatch: Cancel | undefined;
   private isClosed = false;
@@ -85,7 +87,11 @@ export class Link {
     this.measured = this.received;
     this.cancelWatch = this.isSettled ? undefined : this.clock.timer(MEASURE_MS, () => this.look());
     if (this.isSettled) return;
-    if (nowMs - Math.max(this.progressMs, this.dialledMs) >= REDIAL_MS) this.dialled?.destroy();
+    if (nowMs - Math.max(this.progressMs, this.heardMs) >= this.redialMs) {
+      // A far receiver needs longer for its handshake.
+      this.redialMs = Math.min(2 * this.redialMs, STALL_MS / 2);
+      this.dialled?.destroy();
+    }
     if (this.isStalled || nowMs - this.progressMs < STALL_MS) return;
     this.isStalled = true;
     this.events.onProgress();
@@ -98,7 +104,7 @@ export class Link {
     const identity = { pskCallback, ca: [], checkServerIdentity: () => undefined };
     const route = { host, port, localAddress: source };
     const socket = connect({ ...TLS_OPTIONS, ...identity, ...route });
-    [this.dialled, this.dialledMs] = [socket, this.clock.monotonicMs()];
+    [this.dialled, this.heardMs] = [socket, this.clock.monotonicMs()];
     socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS);
     let rest: Buffer = Buffer.of();
     socket.on('data', (data: Buffer) => {
@@ -124,7 +130,8 @@ export class Link {
     if (durable < this.durable || received < this.received || durable > received || received > this.end)
       return this.events.onRefused('it has lost a part of the log');
     const hasAdvanced = received > this.received || durable > this.durable;
-    [this.received, this.durable] = [received, durable];
+    [this.received, this.durable, this.heardMs] = [received, durable, this.clock.monotonicMs()];
+    if (this.isSettled) this.redialMs = REDIAL_MS;
     const kept = this.unreceived.findIndex((frame) => positionOf(frame) >= received);
     this.unreceived.splice(0, kept < 0 ? Infinity : kept);
     if (this.socket !== socket) for (const frame of this.unreceived) socket.write(frame);

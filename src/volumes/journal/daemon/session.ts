@@ -5,7 +5,7 @@
  * |---|---|---|
  * | attached | are not logged | waits for btrfs |
  * | logging, from the first cut on | are logged | waits for the copy's disk too |
- * | halted | are not logged | waits until the session has ended |
+ * | halted | wait, once it was logging | waits until the session has ended |
  *
  * Invariant: from the first cut on, no fsync succeeds unless the copy's disk has the log up to that fsync. Only the
  * agent ends a session, after the Lease has stopped naming it.
@@ -96,7 +96,8 @@ export class Session {
   /** Whether changes must wait, because too much is under way. */
   get isBehind(): boolean {
     const { end, link } = this;
-    if (this.haltedBy !== undefined) return false;
+    // They would be in no log, and a recovery or a takeover would lose them however old they were.
+    if (this.haltedBy !== undefined) return this.isLogging;
     return end - link.received > 4 * link.windowBytes + MIB / 2 || end - this.flushed > MAX_UNFLUSHED_BYTES;
   }
 

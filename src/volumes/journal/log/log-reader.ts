@@ -13,6 +13,13 @@ export class DamagedLog extends Error {
   readonly code = 'ERR_LOG_DAMAGED';
 }
 
+/** Whether a replay has failed because of its log. After any other failure, as of a full pool, it may yet succeed. */
+export const isUnusable = (error: unknown): boolean =>
+  error instanceof DamagedLog ||
+  (error instanceof Error &&
+    /^(btrfs receive ended with \d|the copy is refused)/.test(error.message) &&
+    !/No space left|Input\/output error|Read-only file system|Cannot allocate memory/.test(error.message));
+
 /** A snapshot. Its number can recur after a failure, and its UUID cannot. */
 export interface Base {
   readonly number: SnapshotNumber;

@@ -18,6 +18,8 @@ import { identityOf, makeAnswer, TLS_OPTIONS } from '../log/wire.js';
 /** A writer that stays away for this long has gone on alone, or has lost its volume. */
 const ABSENCE_MS = 60_000;
 const HANDSHAKE_MS = 5_000;
+/** A writer that hears nothing while a frame trickles in would dial again, and begin that frame anew. */
+const HEARTBEAT_MS = 250;
 const KEEP_ALIVE_MS = 10_000;
 /** Connections that have yet to prove a key, from one address. */
 const MAX_HANDSHAKES = 256;
@@ -33,6 +35,7 @@ class Intake {
   readonly writer: LogWriter;
   private socket: TLSSocket | undefined;
   private cancelAbsence: Cancel;
+  private answeredMs = 0;
 
   constructor(
     private readonly clock: Clock,
@@ -52,7 +55,11 @@ class Intake {
     let [parts, bytes, needed] = [[] as Buffer[], 0, HEADER_BYTES];
     socket.on('data', (data: Buffer) => {
       parts.push(data);
-      if (this.socket !== socket || (bytes += data.length) < needed) return;
+      if (this.socket !== socket) return;
+      if ((bytes += data.length) < needed) {
+        if (this.clock.monotonicMs() - this.answeredMs >= HEARTBEAT_MS) this.answer();
+        return;
+      }
       let rest = parts.length > 1 ? Buffer.concat(parts) : data;
       let isFlushing = false;
       while (rest.length >= (needed = rest.length < HEADER_BYTES ? HEADER_BYTES : lengthOf(rest))) {
@@ -83,6 +90,7 @@ class Intake {
 
   private answer(): void {
     const { socket, writer } = this;
+    this.answeredMs = this.clock.monotonicMs();
     // Each answer replaces those before it, and a writer that reads none dials again.
     if (socket && !socket.writableNeedDrain) socket.write(makeAnswer(writer.end, writer.durable));
   }

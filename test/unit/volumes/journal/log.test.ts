@@ -7,7 +7,7 @@ import { Readable } from 'node:stream';
 import * as fc from 'fast-check';
 import { COMMAND, FIELD, writeCommand, type Fields } from '../../../../src/volumes/journal/log/commands.js';
 import { frameAt, makeFrame, seedOf } from '../../../../src/volumes/journal/log/frames.js';
-import { LogReader, spanAfter } from '../../../../src/volumes/journal/log/log-reader.js';
+import { isUnusable, LogReader, spanAfter } from '../../../../src/volumes/journal/log/log-reader.js';
 import { LogWriter, SEGMENT_BYTES } from '../../../../src/volumes/journal/log/log-writer.js';
 import { replayStream } from '../../../../src/volumes/journal/log/replay-stream.js';
 import { checkedStream, pinnedTo } from '../../../../src/volumes/subvolumes/send-stream.js';
@@ -116,5 +116,13 @@ describe('the log of a journal', () => {
     const zeros = command(COMMAND.zeros, FIELD.path, 'rows', FIELD.offset, 5, FIELD.size, 100_000);
     assert.ok((await checked(cut(1), write(10), zeros)).length > 100_000);
     await assert.rejects(checked(write(10, '../other/rows')), /names a path outside/);
+  });
+
+  it('may be given up only for a fault of its own', () => {
+    const failed = (text: string) => isUnusable(new Error(text));
+    assert.ok(failed('btrfs receive ended with 1: ERROR: rename a -> b failed: No such file or directory'));
+    assert.ok(!failed('btrfs receive ended with 1: ERROR: writing to a failed: No space left on device'));
+    assert.ok(!failed('btrfs receive ended with null: '));
+    assert.ok(!failed('the receiver of logs does not answer'));
   });
 });
