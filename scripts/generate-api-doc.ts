@@ -93,6 +93,7 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
     "`project-data/NAMESPACE/ACTION` lists, takes, drops, copies, compares with or rewinds to [points](../storage/rewind.md), and lists or restores the namespace's entries of the trash",
     "on the namespace's `persistentvolumeclaims`: `list` for `points` and `trash`, `patch` for `take` and `changed`, and `delete` for `rewind`, `copy`, `drop` and `restore`",
   ],
+  'GET own-namespaces': ['the namespaces in which the caller may list Deployments', 'any user'],
   'GET outdated': [
     'asks the registries which [tags have moved](../apps/image-updates.md), for `namespace` or for all',
     "`list` on that namespace's `deployments`",

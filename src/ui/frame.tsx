@@ -7,6 +7,7 @@ import { homeOf } from './model/token.js';
 import { Asked, Notices } from './parts/dialogue.js';
 import { Mark } from './parts/mark.js';
 import { useProblems } from './problems.js';
+import { useOwnNamespaces } from './own-namespaces.js';
 
 export interface Door {
   readonly path: string;
@@ -97,12 +98,13 @@ function Namespaces(): JSX.Element {
   const [linked] = useState(router.place.peek().query.get('namespace'));
   const found = useObjects(NAMESPACES);
   const names = found.all.value.map(({ metadata }) => metadata.name).toSorted();
-  // A user who may not list namespaces has to know the name; a ServiceAccount mostly sees its own.
+  // A user who may list neither namespaces nor workloads has to know the name; a ServiceAccount mostly sees its own.
   const forbidden = found.failure.value?.code === 403 && names.length === 0;
+  const own = useOwnNamespaces();
   useEffect(() => {
-    if (forbidden && namespace.value === '') namespace.value = linked ?? homeOf(api.token.value) ?? '';
-  }, [forbidden]);
-  if (forbidden)
+    if (own && namespace.value === '') namespace.value = linked ?? own[0] ?? homeOf(api.token.value) ?? '';
+  }, [own !== undefined]);
+  if (forbidden && !own?.length)
     return (
       <input
         aria-label="Namespace"
@@ -113,14 +115,15 @@ function Namespaces(): JSX.Element {
         onChange={({ currentTarget }) => (namespace.value = currentTarget.value.trim())}
       />
     );
-  const known = namespace.value === '' || names.includes(namespace.value) ? names : [namespace.value, ...names];
+  const offered = own ?? names;
+  const known = namespace.value === '' || offered.includes(namespace.value) ? offered : [namespace.value, ...offered];
   return (
     <select
       aria-label="Namespace"
       value={namespace.value}
       onChange={({ currentTarget }) => (namespace.value = currentTarget.value)}
     >
-      <option value="">All namespaces</option>
+      {forbidden ? undefined : <option value="">All namespaces</option>}
       {known.map((name) => (
         <option key={name} value={name}>
           {name}
@@ -161,11 +164,12 @@ function Silence(): JSX.Element | null {
   return (
     <div class="notice bad" role="alert">
       No peer answers this page; what you see may be old. Open it at{' '}
-      {link.peers.value.map(({ name, url }) => (
+      {link.peers.value.flatMap(({ name, url }, at) => [
+        at > 0 ? ', ' : '',
         <a key={url} href={`${url}/ui/${rest}`}>
           {name}
-        </a>
-      ))}
+        </a>,
+      ])}
     </div>
   );
 }

@@ -1,6 +1,7 @@
 /** The kinds that views follow, with their types. */
 import { BACKUP_GROUP, type BackupRestore, type BackupSchedule } from '../api/backups/resources.js';
 import { GATEWAY_GROUP } from '../api/gateway/references.js';
+import type { Project } from '../api/skein/projects.js';
 import type { DaemonSet, Deployment, ReplicaSet, StatefulSet, ControllerRevision } from '../api/types/apps-v1.js';
 import type { CronJob, Job } from '../api/types/batch-v1.js';
 import type { Lease } from '../api/types/coordination-v1.js';
@@ -60,3 +61,4 @@ export const GRPC_ROUTES = of<GRPCRoute>(GATEWAY_GROUP, 'GRPCRoute', 'grpcroutes
 export const TLS_ROUTES = of<TLSRoute>(GATEWAY_GROUP, 'TLSRoute', 'tlsroutes');
 export const BACKUP_SCHEDULES = of<BackupSchedule>(BACKUP_GROUP, 'BackupSchedule', 'backupschedules', false);
 export const BACKUP_RESTORES = of<BackupRestore>(BACKUP_GROUP, 'BackupRestore', 'backuprestores', false);
+export const PROJECTS = of<Project>('compose.skein.dev', 'Project', 'projects');

@@ -1,7 +1,7 @@
 /** The peer's list of problems, which `skein status` and alerts show too. The page adds none and drops none. */
 import { createContext, type ComponentChildren, type JSX } from 'preact';
 import { useContext } from 'preact/hooks';
-import { PROBLEMS_PATH, type ProblemList } from '../api/problems/problem.js';
+import { PROBLEMS_PATH, type ProblemList, type Problem } from '../api/problems/problem.js';
 import { useApp } from './app.js';
 import { usePolled, type Polled } from './parts/use-polled.js';
 
@@ -16,3 +16,14 @@ export function ProblemsProvider({ children }: { readonly children: ComponentChi
 }
 
 export const useProblems = (): Polled<ProblemList> => useContext(Context);
+
+/** For the page of one object, whichever namespace the lists are limited to. */
+export function useProblemsIn(namespace: string): readonly Problem[] {
+  const isListed = ['', namespace].includes(useApp().namespace.value);
+  const own = usePolled<ProblemList>(
+    isListed ? undefined : `${PROBLEMS_PATH}?${new URLSearchParams({ namespace })}`,
+    EVERY_MS,
+  );
+  const listed = useProblems();
+  return ((isListed ? listed : own).value?.items ?? []).filter(({ about }) => about.namespace === namespace);
+}

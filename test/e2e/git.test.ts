@@ -45,6 +45,7 @@ describe('skein git', function () {
     await clone.push({
       'compose.yaml': composeFile({
         web: { ...WEB, volumes, env_file: '.env', ports: ['8090:80', '127.0.0.1:8091:80'] },
+        report: { image: IMAGE, command: 'wget -qO- web', 'x-skein': { schedule: '@daily' } },
       }),
       '.gitignore': '.env',
       '.env': `PASSWORD=${PASSWORD}`,
@@ -59,6 +60,7 @@ describe('skein git', function () {
     await inWeb('echo written >/data/own');
     await ends('blog', await clone.push({ 'data/settings': 'pushed\n' }), 'Deployed');
     assert.equal(await inWeb('cat /data/own /data/settings'), 'written\npushed\n');
+    assert.equal((await skein('run', '-p', 'blog', 'report')).stdout.trim(), 'one');
     await git(['remove', 'blog', '--yes']);
   });
 });

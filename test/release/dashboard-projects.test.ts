@@ -1,5 +1,6 @@
 /** A Compose project is operated from its page in Chromium, on one host with real containers. */
 import assert from 'node:assert/strict';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { eventually } from '../support/eventually.js';
@@ -142,20 +143,58 @@ describe("a project's page", function () {
     await page.getByText('postgres://blog:<b>sécret@db').waitFor();
   });
 
-  it('offers a viewer no command, variable, version or backup', async () => {
+  it('offers a viewer the versions, but no command, variable or backup', async () => {
     await kubectl('create serviceaccount viewer');
     await kubectl('create rolebinding viewer --clusterrole=view --serviceaccount=my-blog:viewer');
     const token = (await kubectl('create token viewer')).trim();
     const { page: viewer } = await browser.page();
     await viewer.goto(new URL(`/ui/#token=${token}&/projects/my-blog/my-blog`, page.url()).href);
-    for (const name of ['Variables', 'Backups']) {
-      await viewer.getByRole('tab', { name }).click();
-      await viewer.getByRole('tabpanel', { name }).getByText('You may not see or do this.').waitFor();
-    }
     await viewer.getByRole('tab', { name: 'Versions' }).click();
-    await viewer.getByRole('list', { name: 'Versions' }).getByText('deployed', { exact: true }).waitFor();
+    await viewer.getByText('Returns to version').first().waitFor();
+    assert.equal(await viewer.getByRole('tab', { name: /Variables|Backups/ }).count(), 0);
     assert.equal(await viewer.getByRole('button', { name: /Restart|Stop|Roll back|Rewind/ }).count(), 0);
     await viewer.context().close();
+  });
+
+  it('shows a failed deployment at once, and the log of a stopped project, in any namespace', async () => {
+    await tab('Versions');
+    await page.getByLabel('Namespace').selectOption('default');
+    const broken = {
+      name: 'my_blog',
+      services: { web: { image: 'busybox:skein', command: ['sh', '-c', 'seq 600; exit 3'], restart: 'on-failure:1' } },
+    };
+    await project.write({ 'compose.yaml': JSON.stringify(broken) });
+    assert.equal((await project.skein('up', '--rollback', '--accept')).code, 1);
+    await page.getByRole('status').getByText('has failed').waitFor();
+    await page.getByText('failed, taken back').waitFor();
+    await page.getByLabel('Namespace').selectOption('');
+    await run('Stop');
+    await tab('Log');
+    await page.getByRole('log').getByText('600', { exact: true }).first().waitFor();
+    await button('Load earlier lines').click();
+    await page.getByRole('log').getByText('1', { exact: true }).first().waitFor({ state: 'attached' });
+    await assertAccessible(page, 'the log of a stopped project');
+    await run('Start');
+  });
+
+  it('lists all projects of a grant, on a phone in dark mode, and says why a link has stopped working', async () => {
+    const file = join(project.directory, 'dev.yaml');
+    await cli('access', 'grant', 'dev', '-p', 'my_blog', '-p', 'another', '-o', file);
+    const token = /token: (\S+)/.exec(await readFile(file, 'utf8'))?.[1];
+    const { page: phone } = await browser.page({ viewport: { width: 375, height: 700 }, colorScheme: 'dark' });
+    await phone.goto(new URL(`/ui/#token=${token}&/projects`, page.url()).href);
+    await phone.getByText('No project runs in another.').waitFor();
+    await phone.getByRole('link', { name: 'my_blog', exact: true }).click();
+    for (const name of ['Pods', 'Versions', 'Log']) {
+      await phone.getByRole('tab', { name }).click();
+      await phone.getByRole('tabpanel').getByText(/web/).first().waitFor();
+      await assertAccessible(phone, `${name} on a phone`);
+      assert.equal(await phone.evaluate('document.documentElement.scrollWidth'), 375, name);
+    }
+    await cli('access', 'revoke', 'dev');
+    await phone.reload();
+    await phone.getByText('Your link or session has expired').waitFor();
+    await phone.context().close();
   });
 
   it('backs it up, restores a copy, and replaces its data', async () => {

@@ -51,6 +51,8 @@ services:
   report:
     extends: web
     command: sh -c 'echo $$GREETING $$(wget -qO- web) | tee -a /data/reports; sleep 2; exit $$(cat /data/code || echo 0)'
+    deploy: !reset null
+    volumes: ['archive:/archive']
     x-skein: { schedule: '0 3 * * *', timezone: Europe/Berlin }
   app:
     image: ${REGISTRY}/app:1
@@ -66,7 +68,7 @@ services:
     x-skein:
       jobs:
         check: { schedule: '@daily', command: [sh, -c, 'echo checked >&2; test -e /tmp/good'] }
-volumes: { data: {} }
+volumes: { data: {}, archive: {} }
 secrets: { admins: { file: ./admins } }
 `;
 
@@ -82,7 +84,7 @@ describe('a week of a small office', function () {
     const { program, args, env } = cluster.lab.commandOn(1, line);
     const options = { env: { ...env, KUBECONFIG: kubeconfig }, cwd: project.directory, timeoutMs: 200_000 };
     const { code, stdout, stderr } = await run(program, args, { ...options, ...(input && { input }) });
-    if (process.env['SKEIN_E2E_LOGS']) note(`$ skein ${words.join(' ')}\n${stdout}${stderr}`);
+    if (process.env['SKEIN_E2E_LOGS']) note(`$ skein ${words.join(' ')}\n${stdout.slice(0, 2_000)}${stderr}`);
     return { code, stdout, output: stdout + stderr };
   }
   const user = (...words: string[]) => as(beside('dev.yaml'), words);
@@ -169,6 +171,23 @@ describe('a week of a small office', function () {
     assert.match(await skein('up'), /No changes/);
   });
 
+  it("builds on a private image with the project's own login, and names that when it lacks one", async () => {
+    await project.write({
+      'site/compose.yaml': 'services: {site: {build: ., command: sleep 999, stop_grace_period: 0s}}',
+      'site/Dockerfile': `FROM ${REGISTRY}/base:1\nRUN cp /version /built\n`,
+    });
+    await publish('base', 'base-1');
+    const site = ['--project-directory', 'site'];
+    await admin('registry', 'logout', REGISTRY);
+    const refused = await as(cluster.kubeconfig, ['up', ...site, '--build-on', 'h2', '--build-memory', '256Mi']);
+    assert.match(refused.output, /skein registry login 127\.0\.0\.1:5000 -n site/);
+    assert.equal((await login(cluster.kubeconfig, 'secret', '-p', 'site')).code, 0);
+    await admin('up', ...site, '--build-on', 'h2', '--build-memory', '256Mi');
+    assert.equal(await admin('exec', ...site, 'site', 'cat', '/built'), 'base-1\n');
+    await admin('down', ...site);
+    assert.equal((await login(cluster.kubeconfig, 'secret')).code, 0);
+  });
+
   let slow: Promise<string[]>;
   it('gives each host name its options, also after down and up', async () => {
     await skein('down');
@@ -215,7 +234,7 @@ describe('a week of a small office', function () {
       .filter((line) => line.includes('hello'));
     const end = new Date(Date.parse(lines[1]!.split(' ')[0]!) + 1).toISOString();
     assert.equal(await skein('logs', '-t', '--no-log-prefix', '--until', end, '-n', '1', 'report'), `${lines[1]}\n`);
-    assert.match(await skein('logs', '--index', '1', '--since', '1d', 'web'), /^web-\w+ +\| started\n$/);
+    assert.match(await skein('logs', '--index', '1', '--since', '1d', 'web'), /^(web-0 +\| started\n){2}$/);
   });
 
   it('serves a slow report and a quiet event stream', async () => {

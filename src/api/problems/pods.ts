@@ -3,7 +3,7 @@
  * yet.
  */
 import type { Stored } from '../object.js';
-import type { Container, ContainerStatus, Event, Pod } from '../types/core-v1.js';
+import type { Container, ContainerStateTerminated, ContainerStatus, Event, Pod } from '../types/core-v1.js';
 import { endAdvice, endText, STOPPED_WITH_NODE } from './exit-code.js';
 import { inTermsOf, problem, subjectOf, timeOf, type Diagnosis, type Problem, type Worded } from './problem.js';
 import { whyUnschedulable, type Claims } from './scheduling.js';
@@ -45,7 +45,7 @@ function diagnose(pod: Pod, warnings: readonly Event[], nowMs: number, claims?: 
   if (status?.phase === 'Succeeded') return undefined;
   if (status?.phase === 'Failed') return failed(pod);
   const scheduled = status?.conditions?.find(({ type }) => type === 'PodScheduled');
-  if (scheduled?.status === 'False')
+  if (scheduled?.status === 'False' && !spec?.schedulingGates?.length)
     return {
       summary: 'cannot be scheduled',
       ...whyUnschedulable(pod, scheduled.message ?? '', claims),
@@ -183,14 +183,16 @@ function waits({ name, state, lastState }: ContainerStatus, container: Container
       message,
       severity: 'critical',
     };
-  if (reason !== 'CrashLoopBackOff') return undefined;
-  const end = lastState?.terminated;
+  return reason === 'CrashLoopBackOff' ? crashLoop(name, lastState?.terminated, true) : undefined;
+}
+
+function crashLoop(name: string, end: ContainerStateTerminated | undefined, previous: boolean): Worded {
   return {
     summary: 'is in a crash loop',
     cause: end ? `Container ${name} ${endText(end)}.` : `Container ${name} does not stay up.`,
     ...endAdvice(end, 'Check its previous log.'),
     message: end?.message,
-    log: { container: name, previous: true },
+    log: { container: name, previous },
     sinceMs: timeOf(end?.finishedAt),
     severity: 'critical',
   };
@@ -226,6 +228,14 @@ function slow({ metadata, spec, status }: Pod, warnings: readonly Event[], nowMs
   if (nowMs - sinceMs < PATIENCE_MS) return undefined;
   const [last] = warnings;
   const common = { message: last?.message, sinceMs, isWait: true } as const;
+  const ended = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])].find(
+    ({ state }) =>
+      state?.terminated?.exitCode &&
+      state.terminated.message !== STOPPED_WITH_NODE &&
+      state.terminated.reason !== SLEEPING,
+  );
+  // It is between two restarts.
+  if (ended?.state?.terminated) return crashLoop(ended.name, ended.state.terminated, false);
   if (status?.phase === 'Running')
     return {
       summary: 'runs, but is not ready',

@@ -60,3 +60,6 @@ export type ProjectMessage =
   | { readonly type: 'progress' | 'warning' | 'failure'; readonly text: string }
   | { readonly type: 'plan'; readonly after: string }
   | { readonly type: 'end'; readonly ok: boolean };
+
+/** Answers with `{items: string[]}`: the namespaces in which the caller may list Deployments. */
+export const OWN_NAMESPACES_PATH = '/skein/v1/own-namespaces';

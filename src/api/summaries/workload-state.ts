@@ -2,6 +2,7 @@
 import type { DaemonSet, Deployment, StatefulSet } from '../types/apps-v1.js';
 import type { CronJob, Job } from '../types/batch-v1.js';
 import type { PodTemplateSpec } from '../types/core-v1.js';
+import { STOPPED } from '../skein/compose-labels.js';
 
 export type Tone = 'good' | 'busy' | 'bad' | 'idle';
 
@@ -35,13 +36,20 @@ interface Counts {
 function stateOf({ wanted, ready, updated, old = 0, seen }: Counts, stuck = false): WorkloadState {
   const counts = { wanted, ready, updated, old };
   if (stuck) return { ...counts, text: 'Stuck', tone: 'bad' };
-  if (!seen || updated < wanted) return { ...counts, text: 'Rolling out', tone: 'busy' };
+  // Old pods count as ready, also beside a new one that crashes.
+  if (!seen || updated < wanted || old > 0) return { ...counts, text: 'Rolling out', tone: 'busy' };
   if (ready < wanted)
     return { ...counts, text: ready === 0 ? 'Not ready' : 'Partly ready', tone: ready === 0 ? 'bad' : 'busy' };
   return wanted === 0 ? { ...counts, text: 'Scaled to 0', tone: 'idle' } : { ...counts, text: 'Running', tone: 'good' };
 }
 
 export function workloadState(object: WorkloadObject): WorkloadState {
+  const state = stateOfKind(object);
+  const isStopped = object.metadata.annotations?.[STOPPED] !== undefined && state.tone === 'idle';
+  return isStopped ? { ...state, text: 'Stopped' } : state;
+}
+
+function stateOfKind(object: WorkloadObject): WorkloadState {
   const { metadata } = object;
   const seen =
     ((object.status as { observedGeneration?: number })?.observedGeneration ?? 0) >= (metadata.generation ?? 0);

@@ -104,7 +104,7 @@ async function top(names: readonly string[], flags: Flags, context: CliContext):
   if (flags.output) context.stdout.write(jsonText({ ...report, series }));
   else if (series.length === 0) context.stderr.write('Nothing has run in that time.\n');
   else {
-    const head = `Since ${localText(report.fromMs)}, in steps of ${shortDuration(report.stepMs)}. 100% is one core.\n`;
+    const head = `Since ${localText(report.fromMs)}, in steps of ${shortDuration(report.stepMs)}. CPU: 100% is one core, and the peak is the average of the busiest step.\n`;
     context.stdout.write(head + (names.length > 0 ? timeline(report, series) : overview(series)));
   }
 }

@@ -3,7 +3,7 @@ import { NOTIFY, UPDATE_ANNOTATION, type UpdatePolicy } from '../../api/skein/im
 import type { Draft } from './draft.js';
 import { timingOf } from './timing.js';
 
-function policyOf({ service, container }: Draft): UpdatePolicy | undefined {
+function policyOf({ service, container, run }: Draft): UpdatePolicy | undefined {
   const options = service.get('x-skein');
   const text = options.get('update').text();
   // An empty value lets a variable turn it off.
@@ -12,7 +12,7 @@ function policyOf({ service, container }: Draft): UpdatePolicy | undefined {
   const isFixed =
     service.has('build') || service.get('image').text()?.includes('@') || container.imagePullPolicy === 'Never';
   if (isFixed) options.get('update').warn('has no effect: the image is not pulled by a tag');
-  else if (text !== NOTIFY && !service.has('healthcheck') && !container.readinessProbe)
+  else if (text !== NOTIFY && !run.isJob && !container.readinessProbe)
     options.get('update').warn('without a health check, an update counts as good if the container stays up');
   return isFixed ? undefined : policy;
 }

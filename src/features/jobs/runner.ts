@@ -86,8 +86,11 @@ class Runner {
     if (!job || job.spec?.managedBy !== IN_SERVICE || job.spec.suspend || job.metadata.deletionTimestamp) return;
     const run = this.runs.get(job.metadata.uid);
     if (isFinished(job)) return this.forget(job.metadata.uid);
-    if (run) return run.end && this.finish(job, run.end.failure, run.end.output);
-    if (job.status?.startTime) return this.finish(job, 'the peer that ran it has ended, so its outcome is unknown');
+    if (run && !run.end) return;
+    if (run?.end && (run.end.failure === undefined || !this.isStopped(job)))
+      return this.finish(job, run.end.failure, run.end.output);
+    if (!run && job.status?.startTime)
+      return this.finish(job, 'the peer that ran it has ended, so its outcome is unknown');
     // As with cron in a container, nothing runs and nothing fails while the service is stopped.
     if (this.isStopped(job)) {
       await client.delete(JOBS, namespace, name, { propagationPolicy: 'Background' });

@@ -45,6 +45,8 @@ export class Api {
   readonly token = signal<string | undefined>(undefined);
   /** What the server warned of with the last write. */
   readonly warnings = signal<readonly string[]>([]);
+  /** The server has refused the last token. */
+  hasExpired = false;
   private renewal: Promise<string | undefined> | undefined;
 
   constructor(
@@ -61,7 +63,8 @@ export class Api {
     this.token.value = token;
   }
 
-  signOut(): void {
+  signOut(hasExpired = false): void {
+    this.hasExpired = hasExpired;
     this.storage.removeItem(TOKEN);
     this.storage.removeItem(REFRESH_TOKEN);
     this.token.value = undefined;
@@ -87,7 +90,7 @@ export class Api {
     const renewed = failure.code === 401 && ask.token === undefined ? await this.renewed(token) : undefined;
     if (renewed !== undefined) return this.request(path, { ...ask, token: renewed });
     // Somebody else may have signed in since.
-    if (failure.code === 401 && token === this.token.value && token !== undefined) this.signOut();
+    if (failure.code === 401 && token === this.token.value && token !== undefined) this.signOut(true);
     throw failure;
   }
 

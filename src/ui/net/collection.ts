@@ -66,6 +66,10 @@ export class Collection<T extends KubeObject> {
       this.stopLingering = this.deps.clock.timer(lingerMs, () => {
         this.running?.abort();
         this.running = undefined;
+        // The next reader must not take these for current.
+        this.items.clear();
+        this.complete.value = false;
+        this.tell();
       });
     };
   }

@@ -12,6 +12,21 @@ export interface LogSource {
   readonly container: string;
 }
 
+/** All pods with these labels, also those that are gone. */
+export interface LogSelection {
+  readonly namespace: string;
+  readonly labelSelector: string;
+}
+
+/** How far back to read. */
+export interface LogReach {
+  /** The log of the previous run. */
+  readonly previous?: boolean;
+  readonly tailLines?: number;
+  /** Reads from then on, and stops when no more lines can be kept. */
+  readonly sinceTime?: string | undefined;
+}
+
 export interface LogLine {
   readonly id: number;
   /** RFC 3339 with nanoseconds, in the same form everywhere: texts compare as times do. */
@@ -22,17 +37,21 @@ export interface LogLine {
 
 /** Lines of one container before now, lines that are kept, and lines that go together when there are more. */
 const TAIL = 500;
-const KEPT = 20_000;
+export const KEPT = 20_000;
 const DROPPED = 1_000;
 const TOGETHER_MS = 120;
 const AGAIN_MS = 2_000;
 
 export const sourceKey = ({ namespace, pod, container }: LogSource): string => `${namespace}/${pod}/${container}`;
 
+const keyOf = (source: LogSource | LogSelection) => ('pod' in source ? sourceKey(source) : source.namespace);
+
 export class LogMerge {
   readonly lines = signal<readonly LogLine[]>([]);
   /** Why some logs cannot be read, by source. */
   readonly failures = signal<ReadonlyMap<string, string>>(new Map());
+  /** There may be earlier lines, or with `sinceTime` later ones. */
+  readonly isCut = signal(false);
   private readonly open = new Map<string, AbortController>();
   private fresh: LogLine[] = [];
   private count = 0;
@@ -40,13 +59,12 @@ export class LogMerge {
 
   constructor(
     private readonly deps: { readonly api: Api; readonly clock: PageClock },
-    /** Whether to read the log of the previous run. */
-    private readonly previous = false,
+    private readonly reach: LogReach = {},
   ) {}
 
   /** Reads these, and no others. What was read of those that are gone stays. */
-  follow(sources: readonly LogSource[]): void {
-    const wanted = new Map(sources.map((source) => [sourceKey(source), source]));
+  follow(sources: readonly (LogSource | LogSelection)[]): void {
+    const wanted = new Map(sources.map((source) => [keyOf(source), source]));
     for (const [key, reading] of this.open) {
       if (wanted.has(key)) continue;
       reading.abort();
@@ -65,34 +83,42 @@ export class LogMerge {
     this.telling?.();
   }
 
-  private async read(source: LogSource, ended: AbortSignal): Promise<void> {
-    const key = sourceKey(source);
-    let last = '';
+  private async read(from: LogSource | LogSelection, ended: AbortSignal): Promise<void> {
+    const { previous = false, tailLines = TAIL, sinceTime } = this.reach;
+    const key = keyOf(from);
+    let [last, count] = ['', 0];
     while (!ended.aborted) {
-      const query = new URLSearchParams({ container: source.container, timestamps: 'true' });
-      if (this.previous) query.set('previous', 'true');
-      else query.set('follow', 'true');
+      const query = new URLSearchParams(
+        'pod' in from ? { container: from.container, timestamps: 'true' } : { ...from },
+      );
+      query.set(previous ? 'previous' : 'follow', 'true');
       // The log resumes where it broke off; the API accepts only whole seconds.
-      if (last === '') query.set('tailLines', String(TAIL));
-      else query.set('sinceTime', last);
-      const from = last;
+      if (last || sinceTime) query.set('sinceTime', last || (sinceTime ?? ''));
+      else query.set('tailLines', String(tailLines));
+      const shown = last;
       try {
-        const path = `${pathOf(PODS, source.namespace, source.pod, 'log')}?${query}`;
-        const response = await this.deps.api.request(path, { signal: ended, accept: '*/*' });
+        const path = 'pod' in from ? pathOf(PODS, from.namespace, from.pod, 'log') : '/skein/v1/logs';
+        const response = await this.deps.api.request(`${path}?${query}`, { signal: ended, accept: '*/*' });
         this.tellFailure(key, undefined);
         await eachLine(response, (line) => {
-          const space = line.indexOf(' ');
-          const time = wholeTime(line.slice(0, space));
-          if (space < 0 || time <= from) return;
-          last = time;
-          this.fresh.push({ id: this.count++, time, source, text: line.slice(space + 1) });
+          const [, stamp = '', rest = ''] = /^(\S+) (.*)$/s.exec(line) ?? [];
+          const time = wholeTime(stamp);
+          if (time <= shown || ended.aborted) return;
+          const { source, text } = 'pod' in from ? { source: from, text: rest } : selected(rest);
+          if (source.pod === '')
+            return this.tellFailure(key, `the lines of node ${source.namespace.slice(1)} are missing: ${text}`);
+          if (time > last) last = time;
+          this.fresh.push({ id: this.count++, time, source, text });
           this.telling ??= this.deps.clock.timer(TOGETHER_MS, () => this.tell());
+          if (++count < (sinceTime ? KEPT : tailLines)) return;
+          this.isCut.value = true;
+          if (sinceTime) this.follow([]);
         });
-        if (this.previous) return;
+        if (previous) return;
       } catch (error) {
         if (ended.aborted) return;
         if (error instanceof ApiFailure) this.tellFailure(key, error.message);
-        if (error instanceof ApiFailure && (this.previous || error.code === 403 || error.code === 404)) return;
+        if (error instanceof ApiFailure && (previous || error.code === 403 || error.code === 404)) return;
       }
       await this.deps.clock.sleep(AGAIN_MS, ended);
     }
@@ -116,6 +142,13 @@ export class LogMerge {
     else next.set(key, text);
     this.failures.value = next;
   }
+}
+
+/** The rest of a line is `NAMESPACE/POD/CONTAINER TEXT`, or `!NODE WHY`. */
+function selected(rest: string): Pick<LogLine, 'source' | 'text'> {
+  const [name = ''] = rest.split(' ', 1);
+  const [namespace = '', pod = '', container = ''] = name.split('/');
+  return { source: { namespace, pod, container }, text: rest.slice(name.length + 1) };
 }
 
 /** Go leaves zeros at the end out. */

@@ -16,6 +16,8 @@ import { hrefTo } from '../router.js';
 import { useWorkloads } from '../workloads.js';
 import { Dim, State } from './small.js';
 import { Table, type Column } from './table.js';
+import { useProblems } from '../problems.js';
+import { type Subject } from '../../api/problems/problem.js';
 
 function useGatewayRoutes(options: { readonly namespace?: string }) {
   const httpRoutes = useObjects(HTTP_ROUTES, options).all.value;
@@ -29,6 +31,9 @@ function useGatewayRoutes(options: { readonly namespace?: string }) {
   return { gateways: (isRefused ? own : everywhere).all.value, httpRoutes, grpcRoutes, tlsRoutes };
 }
 
+const isSubject = ({ kind, namespace, name }: Runnable, about: Subject) =>
+  about.kind === kind && about.namespace === namespace && about.name === name;
+
 export function useApplications(namespace?: string) {
   const options = namespace === undefined ? {} : { namespace };
   const { objects: workloads, complete, failure } = useWorkloads(namespace);
@@ -37,7 +42,20 @@ export function useApplications(namespace?: string) {
   const nodes = useObjects(NODES).all.value;
   const pods = useObjects(PODS, { ...options, isNeeded: workloads.some(hasHostPorts) }).all.value;
   const sources = { workloads, services, ingresses, nodes, pods, ...useGatewayRoutes(options) };
-  const applications = useMemo(() => applicationsOf(sources), Object.values(sources));
+  const found = useMemo(() => applicationsOf(sources), Object.values(sources));
+  const failing = (useProblems().value?.items ?? []).filter(({ severity }) => severity === 'critical');
+  // A pod that crashes is ready between its restarts.
+  const judged = <T extends Runnable>(one: T, parts: readonly Runnable[]): T =>
+    one.tone !== 'bad' && failing.some(({ about }) => parts.some((part) => isSubject(part, about)))
+      ? { ...one, state: 'Failing', tone: 'bad' }
+      : one;
+  const applications = useMemo(
+    () =>
+      found.map((one) =>
+        judged({ ...one, components: one.components.map((part) => judged(part, [part])) }, one.components),
+      ),
+    [found, failing.map(({ key }) => key).join()],
+  );
   return { applications, complete, failure };
 }
 

@@ -2,6 +2,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import type { Tone } from '../model/pod-state.js';
 import { State } from './small.js';
+import { Failure } from './failure.js';
 
 interface DetailProps {
   readonly up: { readonly href: string; readonly title: string };
@@ -25,7 +26,16 @@ export const Detail = ({ up, name, state, actions, children }: DetailProps): JSX
   </>
 );
 
-/** What is shown of an object that is not there (any more). */
-export const Missing = ({ what, complete }: { readonly what: string; readonly complete: boolean }): JSX.Element => (
-  <div class="empty">{complete ? `There is no ${what}. It may have been deleted.` : 'Loading …'}</div>
-);
+interface MissingProps {
+  readonly what: string;
+  readonly complete: boolean;
+  readonly failure: Error | undefined;
+}
+
+/** What is shown of an object that is not there (any more), not there yet, or not for this user. */
+export const Missing = ({ what, complete, failure }: MissingProps): JSX.Element =>
+  failure ? (
+    <Failure failure={failure} />
+  ) : (
+    <div class="empty">{complete ? `There is no ${what}. It may have been deleted.` : 'Loading …'}</div>
+  );

@@ -5,19 +5,29 @@ import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/ho
 import { useApp } from '../app.js';
 import { spansOf } from '../model/ansi.js';
 import { timeOfDay } from '../model/time.js';
-import { LogMerge, sourceKey, type LogLine, type LogSource } from '../net/log-merge.js';
+import {
+  LogMerge,
+  sourceKey,
+  type LogLine,
+  type LogSource,
+  KEPT,
+  type LogSelection,
+  type LogReach,
+} from '../net/log-merge.js';
+import { counted } from '../../api/problems/text.js';
 
 /** Lines that are drawn together; a block that is full is never drawn again. */
 const BLOCK = 200;
 const COLOURS = 8;
 
-export function Log({ sources }: { readonly sources: readonly LogSource[] }): JSX.Element {
+export function Log({ sources }: { readonly sources: readonly LogSource[] | readonly [LogSelection] }): JSX.Element {
   const { api, clock } = useApp();
   const [previous, setPrevious] = useState(false);
   const [wrap, setWrap] = useState(true);
   const [times, setTimes] = useState(false);
   const [filter, setFilter] = useState('');
-  const merge = useMemo(() => new LogMerge({ api, clock }, previous), [api, previous]);
+  const [reach, setReach] = useState<{ readonly tailLines?: number; readonly sinceTime?: string | undefined }>({});
+  const merge = useMemo(() => new LogMerge({ api, clock }, { ...reach, previous }), [api, previous, reach]);
   useEffect(() => merge.follow(sources), [merge, sources]);
   useEffect(() => () => merge.close(), [merge]);
 
@@ -27,7 +37,9 @@ export function Log({ sources }: { readonly sources: readonly LogSource[] }): JS
     () => (wanted === '' ? all : all.filter(({ text }) => text.toLowerCase().includes(wanted))),
     [all, wanted],
   );
-  const names = useMemo(() => labelsOf(sources), [sources]);
+  const given = sources.filter((one) => 'pod' in one);
+  const seen = given.length > 0 ? given : [...new Map(all.map(({ source }) => [sourceKey(source), source])).values()];
+  const names = useMemo(() => labelsOf(seen), [seen.map(sourceKey).join()]);
   const widest = Math.max(0, ...[...names.values()].map(({ text }) => text.length));
   const place = useRef<HTMLDivElement>(null);
   const atEnd = useRef(true);
@@ -50,11 +62,22 @@ export function Log({ sources }: { readonly sources: readonly LogSource[] }): JS
         />
         <Toggle on={times} set={setTimes} text="Times" />
         <Toggle on={wrap} set={setWrap} text="Wrap" />
-        <Toggle on={previous} set={setPrevious} text="Run before" />
+        {given.length > 0 ? <Toggle on={previous} set={setPrevious} text="Run before" /> : undefined}
+        <label class="toggle">
+          From{' '}
+          <input
+            type="datetime-local"
+            onChange={({ currentTarget: { value } }) => {
+              atEnd.current = value === '';
+              setReach({ sinceTime: new Date(value).toJSON() ?? undefined });
+            }}
+          />
+        </label>
         <span class="dim count">
-          {lines.length === all.length ? `${all.length} lines` : `${lines.length} of ${all.length}`}
+          {lines.length === all.length ? counted(all.length, 'line') : `${lines.length} of ${all.length}`}
         </span>
       </div>
+      {merge.isCut.value ? <Cut {...reach} loadMore={() => setReach({ tailLines: KEPT })} /> : undefined}
       {[...merge.failures.value].map(([key, text]) => (
         <p key={key} class="notice">
           {key}: {text}
@@ -80,6 +103,19 @@ export function Log({ sources }: { readonly sources: readonly LogSource[] }): JS
         ))}
       </div>
     </section>
+  );
+}
+
+function Cut(props: LogReach & { readonly loadMore: () => void }): JSX.Element {
+  if (props.sinceTime) return <p class="quiet">There are more lines. Choose a later time to see them.</p>;
+  if (props.tailLines) return <p class="quiet">For earlier lines, choose a time.</p>;
+  return (
+    <p class="quiet">
+      Only the last lines are shown and filtered.{' '}
+      <button type="button" onClick={props.loadMore}>
+        Load earlier lines
+      </button>
+    </p>
   );
 }
 

@@ -10,12 +10,13 @@ export interface Polled<T> {
   readonly failure?: Error;
 }
 
-/** Returns the JSON at `path`, read again while the page is visible. */
-export function usePolled<T>(path: string, everyMs = 5_000): Polled<T> {
+/** Returns the JSON at `path`, read again while the page is visible. Nothing without a path. */
+export function usePolled<T>(path: string | undefined, everyMs = 5_000): Polled<T> {
   const { api, clock } = useApp();
   const { url } = api.link.current.value;
   const [last, setLast] = useState<Polled<T> & { readonly path?: string }>({});
   useEffect(() => {
+    if (path === undefined) return undefined;
     const closed = new AbortController();
     const ask = async () => {
       const answer = await withTimeout(clock, TIMEOUT_MS, (late) => api.jsonAt<T>(url, path, late)).then(

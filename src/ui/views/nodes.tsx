@@ -22,6 +22,8 @@ import { UseCharts } from '../parts/use-chart.js';
 import { hrefTo } from '../router.js';
 import { POD_COLUMNS, podHref } from './pods.js';
 import { Hardware } from '../parts/hardware.js';
+import { isReady } from '../../api/readiness.js';
+import { useAllowed } from '../parts/use-allowed.js';
 
 export function nodeState({ spec, status }: Node): { readonly text: string; readonly tone: Tone } {
   const ready = status?.conditions?.find(({ type }) => type === 'Ready')?.status;
@@ -46,7 +48,7 @@ const requested = ({ pods }: Row, resource: string, of: (quantity: string) => nu
 
 function Load({ row, resource }: { readonly row: Row; readonly resource: 'cpu' | 'memory' }): JSX.Element {
   const { usage } = useApp();
-  const use = usage.latest(`nodes/${nameOf(row)}`);
+  const use = isReady(row.node) ? usage.latest(`nodes/${nameOf(row)}`) : undefined;
   const isCpu = resource === 'cpu';
   const whole = (isCpu ? cpuOf : bytesOf)(allocatable(row, resource));
   const text = isCpu ? cpuText : bytesText;
@@ -150,19 +152,20 @@ export function Nodes(): JSX.Element {
 
 export function NodePage({ name }: { readonly name: string }): JSX.Element {
   const { usage } = useApp();
-  const { rows, complete } = useNodeRows();
+  const { rows, complete, failure } = useNodeRows();
+  const mayChange = useAllowed('patch', NODES);
   const row = rows.find((one) => nameOf(one) === name);
   const up = { href: '#/nodes', title: 'Nodes' };
   if (!row)
     return (
       <Detail up={up} name={name}>
-        <Missing what={`node ${name}`} complete={complete} />
+        <Missing what={`node ${name}`} complete={complete} failure={failure} />
       </Detail>
     );
   const { node, pods } = row;
   const { nodeInfo, addresses, capacity } = node.status ?? {};
   return (
-    <Detail up={up} name={name} state={nodeState(node)} actions={<Actions row={row} />}>
+    <Detail up={up} name={name} state={nodeState(node)} actions={mayChange ? <Actions row={row} /> : undefined}>
       <Facts
         of={[
           ['Address', addresses?.find(({ type }) => type === 'InternalIP')?.address],
@@ -178,7 +181,7 @@ export function NodePage({ name }: { readonly name: string }): JSX.Element {
           ['Age', <Age at={node.metadata.creationTimestamp} />],
         ]}
       />
-      {usage.latest(`nodes/${name}`) ? <UseCharts of={`nodes/${name}`} /> : undefined}
+      {isReady(node) && usage.latest(`nodes/${name}`) ? <UseCharts of={`nodes/${name}`} /> : undefined}
       <Tabs
         label="About the node"
         tabs={[
@@ -222,7 +225,7 @@ function Actions({ row }: { readonly row: Row }): JSX.Element {
     const { evict: leaving, daemons, lost, scratch } = drainPlan(pods);
     const names = (of: readonly Pod[]) => of.map(({ metadata }) => metadata.name).join(', ');
     const text = [
-      `It takes no new pods, and ${leaving.length} of its pods are started elsewhere${daemons > 0 ? `; ${daemons} of DaemonSets stay` : ''}.`,
+      `It takes no new pods, and ${leaving.length} of its pods ${leaving.length === 1 ? 'is' : 'are'} started elsewhere${daemons > 0 ? `; ${daemons} of DaemonSets stay` : ''}.`,
       ...(lost.length > 0 ? [`No controller will recreate these: ${names(lost)}.`] : []),
       ...(scratch.length > 0 ? [`What these keep in emptyDir volumes is lost: ${names(scratch)}.`] : []),
       'Keep this page open until it says that the node is drained. Uncordon ends the drain.',

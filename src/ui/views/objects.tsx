@@ -17,6 +17,7 @@ import { Table, type Column } from '../parts/table.js';
 import { Tabs } from '../parts/tabs.js';
 import { NONE, objectHref } from '../places.js';
 import { hrefTo } from '../router.js';
+import { useAllowed } from '../parts/use-allowed.js';
 
 /** Returns undefined until the API has responded, and an error if discovery fails. */
 function useKinds(): readonly Served[] | Error | undefined {
@@ -178,6 +179,7 @@ function OneObject({
   const documents = useDocuments();
   const query = `fieldSelector=${encodeURIComponent(`metadata.name=${name}`)}`;
   const found = useObjects(kind as KindOf<KubeObject>, { namespace, query });
+  const [mayEdit, mayDelete] = [useAllowed('patch', kind, namespace), useAllowed('delete', kind, namespace)];
   const [bare] = found.all.value;
   // Items of a list do not say what they are.
   const object = bare && {
@@ -203,12 +205,16 @@ function OneObject({
       actions={
         object ? (
           <>
-            <button type="button" disabled={text === ''} onClick={edit}>
-              Edit
-            </button>
-            <button type="button" onClick={() => void remove()}>
-              Delete
-            </button>
+            {mayEdit ? (
+              <button type="button" disabled={text === ''} onClick={edit}>
+                Edit
+              </button>
+            ) : undefined}
+            {mayDelete ? (
+              <button type="button" onClick={() => void remove()}>
+                Delete
+              </button>
+            ) : undefined}
           </>
         ) : undefined
       }
@@ -225,7 +231,7 @@ function OneObject({
                   {text}
                 </pre>
               ) : (
-                <Missing what={`${kind.kind} ${name}`} complete={found.complete.value} />
+                <Missing what={`${kind.kind} ${name}`} complete={found.complete.value} failure={found.failure.value} />
               ),
           },
           { id: 'past', title: 'History', show: () => <ObjectPast path={path} /> },

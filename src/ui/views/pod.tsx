@@ -23,18 +23,21 @@ import { UseCharts } from '../parts/use-chart.js';
 import { VolumeUse } from '../parts/volume-use.js';
 import { placeOf } from '../places.js';
 import { hrefTo } from '../router.js';
+import { useAllowed } from '../parts/use-allowed.js';
 
 export function PodPage({ namespace, name }: { readonly namespace: string; readonly name: string }): JSX.Element {
   const app = useApp();
   const query = `fieldSelector=${encodeURIComponent(`metadata.name=${name}`)}`;
   const found = useObjects(PODS, { namespace, query });
   const warnings = useObjects(EVENTS, { namespace, query: 'fieldSelector=type%3DWarning' });
+  const mayDelete = useAllowed('delete', PODS, namespace);
+  const mayEnter = useAllowed('create', PODS, namespace, 'exec');
   const pod = found.all.value[0];
   const up = { href: '#/pods', title: 'Pods' };
   if (!pod)
     return (
       <Detail up={up} name={name}>
-        <Missing what={`pod ${name} in ${namespace}`} complete={found.complete.value} />
+        <Missing what={`pod ${name} in ${namespace}`} complete={found.complete.value} failure={found.failure.value} />
       </Detail>
     );
   const about = { kind: 'Pod', namespace, name };
@@ -56,9 +59,11 @@ export function PodPage({ namespace, name }: { readonly namespace: string; reado
       name={name}
       state={podState(pod)}
       actions={
-        <button type="button" onClick={() => void remove()}>
-          Delete
-        </button>
+        mayDelete ? (
+          <button type="button" onClick={() => void remove()}>
+            Delete
+          </button>
+        ) : undefined
       }
     >
       <Problems items={trouble ? [{ ...trouble, about, pods: [] }] : []} bare />
@@ -67,7 +72,7 @@ export function PodPage({ namespace, name }: { readonly namespace: string; reado
         label="About the pod"
         tabs={[
           { id: 'log', title: 'Log', show: () => <PodLog pod={pod} /> },
-          { id: 'shell', title: 'Shell', show: () => <PodShell pod={pod} /> },
+          ...(mayEnter ? [{ id: 'shell', title: 'Shell', show: () => <PodShell pod={pod} /> }] : []),
           { id: 'events', title: 'Events', show: () => <Events of={about} /> },
           { id: 'containers', title: 'Containers', show: () => <Containers pod={pod} /> },
           { id: 'use', title: 'Use', show: () => <PodUse pod={pod} /> },

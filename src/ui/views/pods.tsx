@@ -17,7 +17,11 @@ export const POD_COLUMNS: readonly Column<Stored<Pod>>[] = [
   {
     title: 'Name',
     width: 'minmax(14rem, 2.4fr)',
-    cell: ({ metadata }) => metadata.name,
+    cell: ({ metadata }) => (
+      <span class="tail">
+        <bdi>{metadata.name}</bdi>
+      </span>
+    ),
     by: ({ metadata }) => metadata.name,
   },
   {

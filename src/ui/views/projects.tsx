@@ -5,11 +5,10 @@ import { PROJECT_LABEL } from '../../api/skein/compose-labels.js';
 import type { Component } from '../../api/summaries/applications.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { useObjects } from '../app.js';
-import { PODS, CRON_JOBS } from '../kinds.js';
+import { PODS, CRON_JOBS, BACKUP_SCHEDULES, PROJECTS, SECRETS } from '../kinds.js';
 import { matches } from '../model/filter.js';
 import { Addresses, Applications, RUNNING_COLUMNS, useApplications } from '../parts/applications.js';
 import { Detail, Missing } from '../parts/detail.js';
-import { Failure } from '../parts/failure.js';
 import { ListPage, useFilter } from '../parts/list-page.js';
 import { Log } from '../parts/log.js';
 import { Problems } from '../parts/problem.js';
@@ -17,8 +16,8 @@ import { Facts } from '../parts/small.js';
 import { Table, type Column } from '../parts/table.js';
 import { Tabs } from '../parts/tabs.js';
 import { placeOf } from '../places.js';
-import { useProblems } from '../problems.js';
-import { logSourcesOf, useSteady } from './pod.js';
+import { useProblemsIn } from '../problems.js';
+import { useSteady } from './pod.js';
 import { POD_COLUMNS, podHref } from './pods.js';
 import { ProjectBackups } from './project/backups.js';
 import { CommandButtons, CommandOutput, useCommands } from './project/commands.js';
@@ -29,13 +28,45 @@ import { useVolumes, VolumeTable } from './volumes.js';
 import { ProjectJobs } from './project/jobs.js';
 import { ProjectUsage } from './project/usage.js';
 import { ProjectImages } from './project/images.js';
+import { useAllowed } from '../parts/use-allowed.js';
+import { LastOperation } from './project/operation.js';
+import { useOwnNamespaces } from '../own-namespaces.js';
+import { type Subject } from '../../api/problems/problem.js';
 
 interface Named {
   readonly namespace: string;
   readonly project: string;
 }
 
+/** A user with rights in single namespaces cannot list the projects of all at once. */
 export function Projects(): JSX.Element {
+  const own = useOwnNamespaces() ?? [];
+  if (own.length < 2) return <ListedProjects />;
+  return (
+    <>
+      <header class="page">
+        <h1>Projects</h1>
+      </header>
+      {own.map((namespace) => (
+        <ProjectsIn key={namespace} namespace={namespace} />
+      ))}
+    </>
+  );
+}
+
+function ProjectsIn({ namespace }: { readonly namespace: string }): JSX.Element {
+  const { applications, complete } = useApplications(namespace);
+  const items = applications.filter(({ kind }) => kind === 'Compose');
+  return (
+    <Applications
+      label={`Projects in ${namespace}`}
+      items={items}
+      empty={complete ? `No project runs in ${namespace}.` : 'Loading …'}
+    />
+  );
+}
+
+function ListedProjects(): JSX.Element {
   const { applications, complete, failure } = useApplications();
   const filter = useFilter();
   const shown = applications.filter(
@@ -79,24 +110,23 @@ function Project({ namespace, project }: Named): JSX.Element {
     ({ metadata }) => metadata.labels?.[PROJECT_LABEL] === project,
   );
   const found = applications.find((one) => one.project === project);
-  const problems = (useProblems().value?.items ?? []).filter(
-    ({ about }) =>
-      about.namespace === namespace &&
-      // Jobs and certificates are no components, but a project usually has its namespace to itself.
-      (found?.components.some(({ kind, name }) => kind === about.kind && name === about.name) ||
-        ['CronJob', 'Ingress'].includes(about.kind)),
-  );
+  // Jobs, certificates and volumes are no components, but a project usually has its namespace to itself.
+  const isOfOther = (about: Subject) =>
+    applications.some(
+      (one) => one !== found && one.components.some(({ kind, name }) => kind === about.kind && name === about.name),
+    );
+  const problems = useProblemsIn(namespace).filter(({ about }) => !isOfOther(about));
+  const { operation } =
+    useObjects(PROJECTS, { namespace }).all.value.find(({ metadata }) => metadata.name === project)?.status ?? {};
+  const revision = `${operation?.id} ${operation?.outcome} ${commands.ended}`;
+  const [mayReadSecrets, mayBackUp] = [useAllowed('list', SECRETS, namespace), useAllowed('list', BACKUP_SCHEDULES)];
   const report = useGitReport(namespace);
   const git = report?.project === found?.name ? report : undefined;
   const up = { href: '#/projects', title: 'Projects' };
   if (!found)
     return (
       <Detail up={up} name={project}>
-        {failure ? (
-          <Failure failure={failure} />
-        ) : (
-          <Missing what={`project ${project} in ${namespace}`} complete={complete} />
-        )}
+        <Missing what={`project ${project} in ${namespace}`} complete={complete} failure={failure} />
       </Detail>
     );
   const { name, state, tone, ready, wanted, addresses, components } = found;
@@ -108,6 +138,7 @@ function Project({ namespace, project }: Named): JSX.Element {
       actions={<CommandButtons of={found} commands={commands} />}
     >
       <CommandOutput commands={commands} />
+      {commands.run ? undefined : <LastOperation of={found} operation={operation} />}
       <Problems items={problems} />
       <Facts
         of={[
@@ -123,16 +154,7 @@ function Project({ namespace, project }: Named): JSX.Element {
           {
             id: 'services',
             title: 'Services',
-            show: () => (
-              <Table
-                label="Services"
-                items={components}
-                columns={SERVICE_COLUMNS}
-                keyOf={(one) => `${one.kind}/${one.name}`}
-                hrefOf={placeOf}
-                empty=""
-              />
-            ),
+            show: () => <ProjectServices components={components} />,
           },
           {
             id: 'pods',
@@ -145,24 +167,39 @@ function Project({ namespace, project }: Named): JSX.Element {
           { id: 'usage', title: 'Usage', show: () => <ProjectUsage namespace={namespace} /> },
           ...(git ? [{ id: 'git', title: 'Git', show: () => <ProjectGit of={git} /> }] : []),
           { id: 'volumes', title: 'Volumes', show: () => <ProjectVolumes namespace={namespace} project={project} /> },
-          { id: 'log', title: 'Log', show: () => <ProjectLog pods={pods} /> },
-          { id: 'variables', title: 'Variables', show: () => <ProjectVariables of={found} git={git} /> },
+          { id: 'log', title: 'Log', show: () => <ProjectLog namespace={namespace} project={project} /> },
+          ...(mayReadSecrets
+            ? [{ id: 'variables', title: 'Variables', show: () => <ProjectVariables of={found} git={git} /> }]
+            : []),
           {
             id: 'versions',
             title: 'Versions',
-            show: () => <ProjectVersions key={commands.ended} of={found} commands={commands} />,
+            show: () => <ProjectVersions revision={revision} of={found} commands={commands} />,
           },
           {
             id: 'images',
             title: 'Images',
-            show: () => <ProjectImages key={commands.ended} of={found} commands={commands} />,
+            show: () => <ProjectImages key={revision} of={found} commands={commands} />,
           },
-          { id: 'backups', title: 'Backups', show: () => <ProjectBackups namespace={namespace} /> },
+          ...(mayBackUp
+            ? [{ id: 'backups', title: 'Backups', show: () => <ProjectBackups namespace={namespace} /> }]
+            : []),
         ]}
       />
     </Detail>
   );
 }
+
+const ProjectServices = ({ components }: { readonly components: readonly Component[] }): JSX.Element => (
+  <Table
+    label="Services"
+    items={components}
+    columns={SERVICE_COLUMNS}
+    keyOf={(one) => `${one.kind}/${one.name}`}
+    hrefOf={placeOf}
+    empty=""
+  />
+);
 
 const ProjectPods = ({ pods }: { readonly pods: readonly Stored<Pod>[] }): JSX.Element => (
   <Table
@@ -181,7 +218,6 @@ function ProjectVolumes({ namespace, project }: Named): JSX.Element {
   return <VolumeTable volumes={own} empty={complete ? 'It has no volumes.' : 'Loading …'} />;
 }
 
-function ProjectLog({ pods }: { readonly pods: readonly Stored<Pod>[] }): JSX.Element {
-  const sources = useSteady(pods.flatMap(logSourcesOf));
-  return sources.length === 0 ? <div class="empty">No container has started yet.</div> : <Log sources={sources} />;
+function ProjectLog({ namespace, project }: Named): JSX.Element {
+  return <Log sources={useSteady([{ namespace, labelSelector: `${PROJECT_LABEL}=${project}` }] as const)} />;
 }

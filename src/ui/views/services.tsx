@@ -19,6 +19,8 @@ import { hrefTo } from '../router.js';
 interface Row {
   readonly service: Stored<Service>;
   readonly ends: readonly End[];
+  /** Its endpoints have been read. */
+  readonly isKnown: boolean;
   readonly ways: readonly Way[];
 }
 
@@ -28,6 +30,7 @@ const readyOf = ({ ends }: Row) => ends.filter(({ ready }) => ready).length;
 function stateOf(row: Row): JSX.Element {
   const { spec } = row.service;
   if (spec?.type === 'ExternalName') return <State tone="idle">{`→ ${spec.externalName ?? ''}`}</State>;
+  if (!row.isKnown) return <Dim>…</Dim>;
   const ready = readyOf(row);
   if (row.ends.length === 0) return <State tone="busy">Leads nowhere</State>;
   const text = `${ready} of ${row.ends.length} ready`;
@@ -68,15 +71,16 @@ const COLUMNS: readonly Column<Row>[] = [
 function useRows(namespace?: string) {
   const options = namespace === undefined ? {} : { namespace };
   const services = useObjects(SERVICES, options);
-  const slices = useObjects(ENDPOINT_SLICES, options).all.value;
+  const endpoints = useObjects(ENDPOINT_SLICES, options);
+  const [slices, isKnown] = [endpoints.all.value, endpoints.complete.value];
   const ingresses = useObjects(INGRESSES, options).all.value;
   const rows = useMemo(
     () =>
       services.all.value.map((service): Row => {
         const near = ingresses.filter(({ metadata }) => metadata.namespace === service.metadata.namespace);
-        return { service, ends: endsOf(service, slices), ways: waysTo(service, near) };
+        return { service, isKnown, ends: endsOf(service, slices), ways: waysTo(service, near) };
       }),
-    [services.all.value, slices, ingresses],
+    [services.all.value, slices, isKnown, ingresses],
   );
   return { rows, complete: services.complete.value, failure: services.failure.value };
 }
@@ -116,13 +120,13 @@ export function Services(): JSX.Element {
 }
 
 export function ServicePage({ namespace, name }: { readonly namespace: string; readonly name: string }): JSX.Element {
-  const { rows, complete } = useRows(namespace);
+  const { rows, complete, failure } = useRows(namespace);
   const row = rows.find((one) => nameOf(one) === name);
   const up = { href: '#/services', title: 'Services' };
   if (!row)
     return (
       <Detail up={up} name={name}>
-        <Missing what={`Service ${name} in ${namespace}`} complete={complete} />
+        <Missing what={`Service ${name} in ${namespace}`} complete={complete} failure={failure} />
       </Detail>
     );
   const { service, ends, ways } = row;

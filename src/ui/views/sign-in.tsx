@@ -61,6 +61,9 @@ export function SignIn(): JSX.Element {
         <h1>
           <Mark /> skein
         </h1>
+        {api.hasExpired ? (
+          <p class="notice">Your link or session has expired, or was revoked. Sign in again.</p>
+        ) : undefined}
         {provider && (
           <button
             type="button"

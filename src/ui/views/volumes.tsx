@@ -16,7 +16,6 @@ import { withLocalTimes } from '../model/time.js';
 import { Detail, Missing } from '../parts/detail.js';
 import { Events } from '../parts/events.js';
 import { FailoverButton } from '../parts/failover.js';
-import { Failure } from '../parts/failure.js';
 import { ObjectPast } from '../parts/history.js';
 import { ListPage, useFilter } from '../parts/list-page.js';
 import { Problems } from '../parts/problem.js';
@@ -26,7 +25,7 @@ import { Tabs } from '../parts/tabs.js';
 import { Trash } from '../parts/trash.js';
 import { useFullness } from '../parts/use-nodes.js';
 import { objectHref } from '../places.js';
-import { useProblems } from '../problems.js';
+import { useProblemsIn } from '../problems.js';
 import { hrefTo } from '../router.js';
 
 type Row = VolumeSummary & { readonly usedBytes: number | undefined };
@@ -136,18 +135,12 @@ export function VolumePage({ namespace, name }: { readonly namespace: string; re
   const { volumes, complete, failure } = useVolumes(namespace);
   const claim = useObjects(CLAIMS, { namespace }).all.value.find(({ metadata }) => metadata.name === name);
   const row = volumes.find((one) => one.hasClaim && one.name === name);
-  const problems = (useProblems().value?.items ?? []).filter(
-    ({ about }) => about.kind === CLAIMS.kind && about.namespace === namespace && about.name === name,
-  );
+  const problems = useProblemsIn(namespace).filter(({ about }) => about.kind === CLAIMS.kind && about.name === name);
   const up = { href: '#/volumes', title: 'Volumes' };
   if (!row)
     return (
       <Detail up={up} name={name}>
-        {failure ? (
-          <Failure failure={failure} />
-        ) : (
-          <Missing what={`claim ${name} in ${namespace}`} complete={complete} />
-        )}
+        <Missing what={`claim ${name} in ${namespace}`} complete={complete} failure={failure} />
       </Detail>
     );
   const pods = row.pods.map((pod) => (

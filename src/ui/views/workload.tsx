@@ -21,6 +21,7 @@ import { Tabs } from '../parts/tabs.js';
 import { change, restart, scale, useWorkloads, WORKLOAD_KINDS } from '../workloads.js';
 import { logSourcesOf, useSteady } from './pod.js';
 import { POD_COLUMNS, podHref } from './pods.js';
+import { useAllowed } from '../parts/use-allowed.js';
 
 export interface Named {
   readonly kind: string;
@@ -30,7 +31,7 @@ export interface Named {
 
 export function WorkloadPage({ kind, namespace, name }: Named): JSX.Element {
   const { nowMs } = useApp();
-  const { objects, complete } = useWorkloads(namespace);
+  const { objects, complete, failure } = useWorkloads(namespace);
   const object = objects.find((one) => one.kind === kind && one.metadata.name === name);
   const pods = usePodsOf({ kind, namespace, name });
   const warnings = useObjects(EVENTS, { namespace, query: 'fieldSelector=type%3DWarning' }).all.value;
@@ -38,7 +39,7 @@ export function WorkloadPage({ kind, namespace, name }: Named): JSX.Element {
   if (!object)
     return (
       <Detail up={up} name={name}>
-        <Missing what={`${kind} ${name} in ${namespace}`} complete={complete} />
+        <Missing what={`${kind} ${name} in ${namespace}`} complete={complete} failure={failure} />
       </Detail>
     );
   const seen = { pods, deployments: [], jobs: [], services: [], warnings };
@@ -143,10 +144,17 @@ function Rollout({ object }: { readonly object: WorkloadObject }): JSX.Element {
   );
 }
 
-function Actions({ object }: { readonly object: Stored<WorkloadObject> }): JSX.Element {
+function Actions({ object }: { readonly object: Stored<WorkloadObject> }): JSX.Element | null {
   const app = useApp();
   const { dialogue } = app;
-  const name = object.metadata.name;
+  const { name, namespace } = object.metadata;
+  const [kind, documents] = [WORKLOAD_KINDS[object.kind] as KindOf, useDocuments()];
+  if (!useAllowed('patch', kind, namespace)) return null;
+  const edit = () => {
+    app.draft.value = app.opened.value =
+      documents?.draftOf({ apiVersion: `${kind.group}/${kind.version}`, ...object }) ?? '';
+    app.router.go('#/apply');
+  };
   const restartAll = async () => {
     const text = 'Its pods are replaced one after the other, as in a rollout.';
     if (await dialogue.ask(`Restart ${name}?`, [text], 'Restart'))
@@ -162,9 +170,15 @@ function Actions({ object }: { readonly object: Stored<WorkloadObject> }): JSX.E
           Restart
         </button>
       )}
+      <button type="button" disabled={!documents} onClick={edit}>
+        Edit
+      </button>
     </>
   );
 }
+
+/** More is a typing error here. */
+const MAX_REPLICAS = 10_000;
 
 function Scale({
   object,
@@ -176,7 +190,7 @@ function Scale({
   const app = useApp();
   const [typed, setTyped] = useState<string | undefined>(undefined);
   const wanted = typed === undefined ? replicas : Number(typed);
-  const valid = typed !== '' && Number.isInteger(wanted) && wanted >= 0;
+  const valid = typed !== '' && Number.isInteger(wanted) && wanted >= 0 && wanted <= MAX_REPLICAS;
   const submit = async (event: Event) => {
     event.preventDefault();
     const name = object.metadata.name;
@@ -191,6 +205,7 @@ function Scale({
         id="replicas"
         type="number"
         min={0}
+        max={MAX_REPLICAS}
         step={1}
         value={typed ?? replicas}
         onInput={({ currentTarget }) => setTyped(currentTarget.value)}

@@ -40,8 +40,8 @@ export function useGit(cluster: Cluster) {
   const status = async (source: string, at = 1) =>
     statusIn(await get(`/api/v1/namespaces/git-${source}/configmaps/status`, at));
   function skein(...words: string[]) {
-    // The words after the service of `exec` are the container's command.
-    const end = words[0] === 'exec' ? 1 : words.length;
+    // The words after the service of `exec` and `run` are the container's command.
+    const end = ['exec', 'run'].includes(words[0] ?? '') ? 1 : words.length;
     const [program, ...args] = commandLine(
       MAIN,
       ...words.slice(0, end),

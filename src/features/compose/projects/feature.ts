@@ -24,6 +24,7 @@ import type { Feature } from '../../feature.js';
 import { majorityState } from '../../../cluster/majority-state.js';
 import type { Replica } from '../../../store/replication/replica.js';
 import { ownApi, type ConnectAs, type Keys } from './own-api.js';
+import { ownNamespacesRoute } from './own-namespaces.js';
 
 export interface ProjectsDeps {
   readonly client: Client;
@@ -66,7 +67,10 @@ export function projectRoutes(deps: ProjectsDeps): Route[] {
     if (call) await sendJson(request, response, 200, await answer(caller, call, body));
   }
   const [path, body] = [`${PROJECTS_PATH}/*`, { maxBytes: MAX_OPERATION_BYTES }];
-  return [{ methods: ['POST'], path, access: targetOf, body, deadlineMs: 'none', longRunning: true, serve }];
+  return [
+    { methods: ['POST'], path, access: targetOf, body, deadlineMs: 'none', longRunning: true, serve },
+    ownNamespacesRoute(deps),
+  ];
 }
 
 /** Starts the controller once the cluster has the definition of projects. */

@@ -55,7 +55,15 @@ export function useCommands(namespace: string): Commands {
       const planned = await askCommand(api, request);
       const [plan, after] = [planned.map(textOf).join(''), planned.find((one) => one.type === 'plan')?.after];
       setRun(undefined);
-      if (!(await dialogue.ask(`${label} ${project}?`, [effect], label, plan))) return;
+      if (
+        !(await dialogue.ask(
+          action === 'rollbackData' ? `Roll back ${project} with its data?` : `${label} ${project}?`,
+          [effect],
+          label,
+          plan,
+        ))
+      )
+        return;
       show('running');
       const ok = await runCommand(api, { ...request, after, isDryRun: false }, (one) => show('running', textOf(one)));
       show(ok ? 'done' : 'failed');
@@ -77,9 +85,15 @@ export function CommandButtons({
   readonly commands: Commands;
 }): JSX.Element | null {
   if (!useAllowed('patch', DEPLOYMENTS, namespace)) return null;
-  const isRunning = components.some(({ tone }) => tone !== 'idle');
+  const isRunning = components.some(
+    ({ kind, state, tone }) => tone !== 'idle' || (kind === 'CronJob' && state !== 'Stopped'),
+  );
   const offered: Action[] = [
-    ...(components.some(({ tone }) => tone !== 'good') ? (['start'] as const) : []),
+    ...(components.some(
+      ({ kind, state, tone }) => state === 'Stopped' || (tone !== 'good' && kind !== 'Job' && kind !== 'CronJob'),
+    )
+      ? (['start'] as const)
+      : []),
     ...(isRunning ? (['restart', 'stop'] as const) : []),
     'rollback',
   ];

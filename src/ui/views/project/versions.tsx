@@ -32,14 +32,29 @@ const When = ({ at }: { readonly at: string }): JSX.Element => (
   </>
 );
 
-type EntryProps = Props & { readonly mayOperate: boolean };
+/** A version names only images, so other changes cannot be told apart. */
+function changesOf({ services, of }: VersionSummary, before: VersionSummary | undefined): string | undefined {
+  if (of !== undefined) return `Returns to version ${of}.`;
+  if (!before) return undefined;
+  const imagesIn = (all: VersionSummary['services'], name: string) =>
+    all.find((one) => one.name === name)?.images.join();
+  const changes = [...new Set([...before.services, ...services].map(({ name }) => name))].flatMap((name) => {
+    const [was, is] = [imagesIn(before.services, name), imagesIn(services, name)];
+    return was === is
+      ? []
+      : `${name} ${was === undefined ? 'is new' : is === undefined ? 'is removed' : 'has another image'}`;
+  });
+  return changes.length > 0 ? `${changes.join(', ')}.` : `It has the images of version ${before.number}.`;
+}
 
-function Version({
-  version,
-  of,
-  commands,
-  mayOperate,
-}: EntryProps & { readonly version: VersionSummary }): JSX.Element {
+interface VersionProps extends Props {
+  readonly version: VersionSummary;
+  /** The last one before it that worked. */
+  readonly before: VersionSummary | undefined;
+  readonly mayChange: boolean;
+}
+
+function Version({ version, before, mayChange, of, commands }: VersionProps): JSX.Element {
   const { number, time, outcome, author, commit, subject, failure, isDeployed, hasData, services } = version;
   return (
     <li class="card report">
@@ -58,7 +73,17 @@ function Version({
           <State tone="bad">{outcome === 'Undone' ? 'failed, taken back' : 'failed'}</State>
         ) : undefined}
         {outcome === 'Deployed' && isDeployed ? <State tone="good">deployed</State> : undefined}
-        {hasData && mayOperate ? (
+        {mayChange && outcome === 'Deployed' && !isDeployed ? (
+          <button
+            type="button"
+            class="end"
+            disabled={isBusy(commands.run)}
+            onClick={() => void commands.begin('rollback', of.name, number)}
+          >
+            Roll back to this
+          </button>
+        ) : undefined}
+        {mayChange && hasData ? (
           <button
             type="button"
             class="end"
@@ -69,6 +94,7 @@ function Version({
           </button>
         ) : undefined}
       </div>
+      <p class="quiet">{changesOf(version, before)}</p>
       <Facts of={services.map((one) => [one.name, one.images.map(shortened).join(', ')])} />
       {failure ? <pre class="output">{failure}</pre> : undefined}
     </li>
@@ -79,8 +105,8 @@ function Point({
   point: { atMs, cause, volumes },
   of,
   commands,
-  mayOperate,
-}: EntryProps & { readonly point: PointSummary }): JSX.Element {
+  mayChange,
+}: Props & { readonly point: PointSummary; readonly mayChange: boolean }): JSX.Element {
   return (
     <li class="card report">
       <div class="bar">
@@ -88,7 +114,7 @@ function Point({
         <span>
           Point of {volumes.join(', ')}, {CAUSE_TEXTS[cause]}
         </span>
-        {mayOperate ? (
+        {mayChange ? (
           <button
             type="button"
             class="end"
@@ -103,23 +129,37 @@ function Point({
   );
 }
 
-export function ProjectVersions(props: Props): JSX.Element {
+/** It is read again when `revision` changes. */
+export function ProjectVersions({ revision, ...rest }: Props & { readonly revision: string }): JSX.Element {
+  const props = { ...rest, mayChange: useAllowed('patch', DEPLOYMENTS, rest.of.namespace) };
   const { namespace, name } = props.of;
   const { api } = useApp();
   const [{ value: history, failure }, setAnswer] = useState<Polled<ProjectHistory | undefined>>({});
   useEffect(() => {
+    let isOutdated = false;
     readHistory(api, namespace, name).then(
-      (value) => setAnswer({ value }),
-      (error: Error) => setAnswer({ failure: error }),
+      (value) => isOutdated || setAnswer({ value }),
+      (error: Error) => isOutdated || setAnswer({ failure: error }),
     );
-  }, [namespace, name]);
-  const shared = { ...props, mayOperate: useAllowed('patch', DEPLOYMENTS, namespace) };
+    return () => void (isOutdated = true);
+  }, [namespace, name, revision]);
   if (failure) return <Failure failure={failure} />;
   const { versions = [], points = [], notes = [] } = history ?? {};
   // The time of a version is rounded down, and its point comes before it.
   const entries = [
-    ...versions.map((one, at) => [Date.parse(one.time) + 999, <Version key={at} version={one} {...shared} />] as const),
-    ...points.map((one) => [one.atMs, <Point key={one.atMs} point={one} {...shared} />] as const),
+    ...versions.map(
+      (one, at) =>
+        [
+          Date.parse(one.time) + 999,
+          <Version
+            key={at}
+            version={one}
+            before={versions.slice(at + 1).find(({ outcome }) => outcome === 'Deployed')}
+            {...props}
+          />,
+        ] as const,
+    ),
+    ...points.map((one) => [one.atMs, <Point key={one.atMs} point={one} {...props} />] as const),
   ].sort(([a], [b]) => b - a);
   if (entries.length === 0) return <div class="empty">{history ? 'No version is recorded yet.' : 'Loading …'}</div>;
   return (
