@@ -120,6 +120,15 @@ export function routesOf(draft: Draft, ports: readonly number[]): HostRoute[] {
   });
 }
 
+/** The options of a host name do not apply to a published port. */
+export function warnOfBypass(routes: readonly HostRoute[], port: number, item: Field): void {
+  const guarded = routes.find(
+    ({ annotations = {}, ...route }) =>
+      route.port === port && ('auth-type' in annotations || 'whitelist-source-range' in annotations),
+  );
+  if (guarded) item.warn(`this port leads past the allow list or password of ${guarded.host}`, 'exposure');
+}
+
 function addIngress(draft: Draft, name: string, routes: readonly HostRoute[]): void {
   const hosts = [...new Set(routes.filter(({ isTls }) => isTls).map(({ host }) => host))];
   const rules = routes.map(({ host, path, port }) => ({

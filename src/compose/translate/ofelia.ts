@@ -3,12 +3,13 @@ import { isTimeZone } from '../../api/cron.js';
 import { quote } from '../problems.js';
 import type { Draft } from './draft.js';
 import type { Field } from './field.js';
+import { parseNote } from './names.js';
 import { scheduleFault, wordsIn, type CommandJob, type Timing } from './timing.js';
 
 export const isOfelia = (service: Field): boolean => /(^|\/)ofelia([:@]|$)/.test(service.get('image').text() ?? '');
 
 const TARGET = 'container';
-const KNOWN = ['schedule', 'command', 'user', TARGET, 'no-overlap', 'tty'];
+const KNOWN = ['schedule', 'command', 'user', TARGET, 'no-overlap', 'tty', 'environment'];
 
 function groupsOf(service: Field) {
   const labels = service
@@ -29,10 +30,20 @@ function timingIn(field: Field, timeZone: string | undefined): Timing | undefine
   const schedule = (words.length === 6 && /^\d+$/.test(words[0] ?? '') ? words.slice(1) : words).join(' ');
   const fault = scheduleFault(schedule);
   if (fault === undefined) return { schedule, ...(timeZone && isTimeZone(timeZone) && { timeZone }) };
-  field.warn(
+  field.warnOfData(
     `this job does not run: ${quote(words.join(' '))}: ${words.length === 6 ? 'it repeats within a minute' : fault}`,
   );
   return undefined;
+}
+
+/** One `NAME=VALUE`, or a list of them as JSON. */
+function withVariables(field: Field | undefined, words: readonly string[]): string[] {
+  if (!field) return [...words];
+  const list = parseNote(field.required());
+  const variables: unknown[] = Array.isArray(list) ? list : [field.required()];
+  const isVariable = (one: unknown): one is string => typeof one === 'string' && /^\w+=/.test(one);
+  if (!variables.every(isVariable)) throw field.error('it must be NAME=VALUE, or a list of them as JSON');
+  return ['env', ...variables, ...words];
 }
 
 /** The commands that run inside this service: by its own labels, or by those of Ofelia's service that name it. */
@@ -60,7 +71,7 @@ export function ofeliaJobs(draft: Draft): CommandJob[] {
     ))
       settings
         .get('schedule')
-        ?.warn(
+        ?.warnOfData(
           `this job does not run: ${kind === 'job-exec' ? 'it names no service' : 'make it a service with x-skein.schedule'}`,
         );
     return [];
@@ -73,6 +84,14 @@ export function ofeliaJobs(draft: Draft): CommandJob[] {
     if (!schedule || !command) return [];
     for (const [setting, other] of settings) if (!KNOWN.includes(setting)) other.warn('has no effect');
     // Ofelia runs commands as root, whoever runs the container. Here that has to be asked for.
-    return [{ name, schedule, words: wordsIn(command), user: settings.get('user')?.text(), field }];
+    return [
+      {
+        name,
+        schedule,
+        words: withVariables(settings.get('environment'), wordsIn(command)),
+        user: settings.get('user')?.text(),
+        field,
+      },
+    ];
   });
 }

@@ -12,7 +12,7 @@ import type { Field } from './field.js';
 import type { Membership } from './membership.js';
 import { objectName } from './names.js';
 import { hasRoute } from './service-options.js';
-import { addIngresses, routesOf } from './hosts.js';
+import { addIngresses, routesOf, warnOfBypass } from './hosts.js';
 
 export interface Port {
   readonly port: number;
@@ -237,6 +237,7 @@ export function addPorts(
       .warn(
         "a proxy must see its clients' addresses, so only its own machine opens these; use an address pool for an address that follows it",
       );
+  for (const { target, item } of published) if (target.protocol === 'TCP') warnOfBypass(routes, target.port, item);
   addPublished(draft, published, checksClients);
   draft.isPublished = wanted.length > 0;
   addIngresses(draft, routes);

@@ -21,9 +21,9 @@ export async function scheduledUpdate(
 ) {
   const { namespace = '', project = '' } = tags[0] ?? {};
   const deployments = await readRecords(own, `${namespace}/${objectName(project)}`);
-  const user = lastAmong(deployments)[0]?.record.left?.user;
-  if (!user) throw new Error('Its last deployment has not succeeded.');
-  const http = await connectAs(user);
+  const left = lastAmong(deployments)[0]?.record.left;
+  if (!left) throw new Error('Its last deployment has not succeeded.');
+  const http = await connectAs(left.user);
   const failures: string[] = [];
   try {
     const client = new ProjectClient(http, clock, project, namespace);
@@ -41,7 +41,8 @@ export async function scheduledUpdate(
       warning: () => undefined,
       failure: (error: unknown) => void failures.push(errorText(error)),
     };
-    if (services.length > 0) await update({ client, clock, random, report, timeoutMs: TIMEOUT_MS }, { services });
+    const request = { services, vouched: Object.values(left.services) };
+    if (services.length > 0) await update({ client, clock, random, report, timeoutMs: TIMEOUT_MS }, request);
     return skipped;
   } catch (cause) {
     throw cause instanceof ReportedError ? new Error(failures[0] ?? 'It has failed.', { cause }) : cause;

@@ -23,6 +23,7 @@ const MAX_WAIT_MS = 3_600_000;
 const MAX_FAILURE_CHARS = 400;
 /** All namespaces share one ConfigMap. */
 export const MAX_NEWS_PER_NAMESPACE = 30;
+const MAX_CHARS_PER_NAMESPACE = 12_000;
 
 /** Resolves with the tags that it has left alone, because their images were deployed before. Rejects if it fails. */
 export type Update = (tags: readonly Tag[]) => Promise<readonly Tag[]>;
@@ -69,10 +70,7 @@ export class Watcher {
     for (const own of Map.groupBy(checked.filter(hasMoved).filter(isScheduled), ({ project }) => project).values())
       await this.update(own, news);
     const current = new Map(watched().map((tag) => [keyOf(tag), tag.deployed]));
-    await this.write(
-      old,
-      new Map([...news].filter(([key, one]) => current.get(key) === one.deployed).slice(0, MAX_NEWS_PER_NAMESPACE)),
-    );
+    await this.write(old, fitting([...news].filter(([key, one]) => current.get(key) === one.deployed)));
     if (due.size > 0)
       return { requeueAfterMs: Math.max(0, Math.min(MAX_WAIT_MS, Math.min(...due.values()) - clock.nowMs())) };
   }
@@ -103,6 +101,17 @@ export class Watcher {
     const data = Object.fromEntries(changed.map((key) => [key, textOf(news.get(key))]));
     await client.patch(CONFIGMAPS, NEWS.namespace, NEWS.name, 'merge', { data });
   }
+}
+
+/** Failures come first. */
+function fitting(news: readonly (readonly [string, Tag])[]): Map<string, Tag> {
+  let chars = 0;
+  return new Map(
+    news
+      .toSorted(([, a], [, b]) => Number(!a.failure) - Number(!b.failure))
+      .slice(0, MAX_NEWS_PER_NAMESPACE)
+      .filter((entry) => (chars += JSON.stringify(entry).length) <= MAX_CHARS_PER_NAMESPACE),
+  );
 }
 
 function nextOf(tag: Tag, afterMs: number): number {

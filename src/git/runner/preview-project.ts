@@ -29,17 +29,20 @@ export function slugOf(name: string, taken: readonly (string | undefined)[] = []
   return label.length > MAX_PART || taken.includes(label) ? hashed(label, name) : label;
 }
 
-/** The first name that leads to the service. A preview keeps its options, such as a password. */
-function firstHost(service: Tree): Tree | undefined {
+const nameIn = (host: Tree | undefined) => (isEntries(host?.value) ? child(host, 'name') : host)?.value ?? undefined;
+
+/** The items of the first name that leads to the service. A preview keeps their options, such as a path's password. */
+function firstHosts(service: Tree): Tree[] {
   const host = child(child(service, 'x-skein'), 'host');
-  if (textAt(child(service, 'x-skein'), 'schedule')) return undefined;
-  return (isItems(host?.value) ? host.value : [host]).find((one) => !isEntries(one?.value) || !child(one, 'redirect'));
+  if (!host || textAt(child(service, 'x-skein'), 'schedule')) return [];
+  const all = (isItems(host.value) ? host.value : [host]).filter(
+    (one) => !isEntries(one.value) || !child(one, 'redirect'),
+  );
+  const keyOf = (one: Tree | undefined) => JSON.stringify(nameIn(one))?.toLowerCase();
+  return all.filter((one) => keyOf(one) === keyOf(all[0]));
 }
 
-function hostOf(service: Tree): unknown {
-  const host = firstHost(service);
-  return (isEntries(host?.value) ? child(host, 'name') : host)?.value ?? undefined;
-}
+const hostOf = (service: Tree): unknown => nameIn(firstHosts(service)[0]);
 
 const isPublic = (port: Tree) =>
   !/^(127\.|::1$)/.test(textAt(port, 'host_ip')) && ['', 'tcp'].includes(textAt(port, 'protocol'));
@@ -64,10 +67,13 @@ function previewServices(section: Tree, suffix: string): Tree {
     const owner = published ? name : owners.get(hostOf(service));
     if (owner === undefined && exposed.length === 0) return service;
     const own = child(service, 'x-skein') ?? mappingAt(service.at, {});
-    const [first, host] = [firstHost(service), `${slugOf(owner ?? '')}-${suffix}`];
+    const host = { at: own.at, value: `${slugOf(owner ?? '')}-${suffix}` };
+    const hosts = firstHosts(service).map((one) =>
+      isEntries(one.value) ? withFields(one, { name: host.value }) : host,
+    );
     const options = withEntries(
       withFields(own, { port: published && !child(own, 'port') ? Number(textAt(published, 'target')) : undefined }),
-      [['host', first && isEntries(first.value) ? withFields(first, { name: host }) : { at: own.at, value: host }]],
+      [['host', hosts.length > 1 ? { at: own.at, value: hosts } : (hosts[0] ?? host)]],
     );
     const annotations = child(service, 'annotations') ?? mappingAt(service.at, {});
     return withEntries(without(service, 'ports'), [

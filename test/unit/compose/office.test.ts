@@ -72,7 +72,7 @@ describe('a scheduled job', () => {
       Object.fromEntries(Object.entries(settings).map(([key, value]) => [`ofelia.${name}.${key}`, value]));
     const labels = {
       'ofelia.enabled': 'true',
-      ...job('job-exec.own', { schedule: '0 30 2 * * *', command: 'own', user: 'www' }),
+      ...job('job-exec.own', { schedule: '0 30 2 * * *', command: 'own', user: 'www', environment: '["A=b c"]' }),
       ...job('job-exec.fast', { schedule: '@every 5s', command: 'fast' }),
     };
     const central = {
@@ -90,7 +90,7 @@ describe('a scheduled job', () => {
       result.all('CronJob').map(({ spec }) => `${spec.schedule} ${spec.timeZone}`),
       ['30 2 * * * Asia/Tokyo', '@daily Asia/Tokyo'],
     );
-    assert.deepEqual(commandsOf(result), [{ words: ['own'], user: 'www' }, { words: ['named'] }]);
+    assert.deepEqual(commandsOf(result), [{ words: ['env', 'A=b c', 'own'], user: 'www' }, { words: ['named'] }]);
     assert.match(result.warnings.join('\n'), /fast\.schedule: this job does not run.*a minute apart/);
     assert.match(result.warnings.join('\n'), /other\.schedule: this job does not run: make it a service/);
   });
@@ -150,6 +150,28 @@ describe('the options of a host name', () => {
     const compose = file({ web: { image: 'web', 'x-skein': { host: [www, admin] } } }, SECRETS);
     const [only, ...others] = previewOf(compose).filter(({ kind }) => kind === 'Ingress');
     assert.deepEqual([only.spec.rules[0].host, optionsOf(only)['auth-type'], others], ['web-fix.test', 'basic', []]);
+  });
+
+  it('protect a path of the preview', () => {
+    const host = ['admin.test', 'other.test', { ...admin, path: '/admin' }];
+    const all = previewOf(file({ web: { image: 'web', 'x-skein': { host, port: 80 } } }, SECRETS));
+    assert.deepEqual(
+      all
+        .filter(({ kind }) => kind === 'Ingress')
+        .flatMap((one) =>
+          one.spec.rules.map(
+            ({ host: name, http }: Json) => `${name}${http.paths[0].path} ${optionsOf(one)['auth-type']}`,
+          ),
+        ),
+      ['web-fix.test/ undefined', 'web-fix.test/admin basic'],
+    );
+  });
+
+  it('are said not to protect a published port', () => {
+    const warningsOf = (...ports: string[]) =>
+      translated(withOptions({ host: [{ name: 'a.test', port: 80, allow: '::1' }] }, { ports })).warnings.join();
+    assert.match(warningsOf('8080:80'), /leads past the allow list or password of a\.test/);
+    assert.doesNotMatch(warningsOf('127.0.0.1:8080:80', '2222:22'), /leads past/);
   });
 
   it('are refused if they would leave the name open, or cannot work', () => {

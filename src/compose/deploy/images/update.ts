@@ -14,6 +14,7 @@ import { isHeld, isSuspended } from '../plans/lifecycle-plan.js';
 import { translationOf } from '../plans/rollback-plan.js';
 import { planUpdate } from '../plans/update-plan.js';
 import type { Session } from '../session.js';
+import { digestOfRecord } from '../versions/record-secrets.js';
 import { hasWorked } from '../versions/version-entry.js';
 import { isSameTemplate, readHistory, versionIn } from '../versions/versions.js';
 import { inspectImages, planInspections } from './inspection.js';
@@ -25,6 +26,8 @@ export interface UpdateRequest {
   /** The images are pulled, but not deployed. */
   readonly dryRun?: true;
   readonly discardContainerData?: true;
+  /** The digests of the versions that it may deploy. The project's users can write its history. */
+  readonly vouched?: readonly string[];
 }
 
 const replicasOf = ({ spec }: KubeObject) => (spec as { replicas?: number }).replicas;
@@ -57,6 +60,8 @@ async function plan(session: Session, request: UpdateRequest): Promise<Work | un
     throw new DeployError(
       `no version of the project ${printable(client.project)} is recorded in the namespace ${client.namespace}; run skein up`,
     );
+  if (request.vouched && !request.vouched.includes(digestOfRecord(entry)))
+    throw new DeployError('the recorded version is not the one that was deployed; run skein up');
   const whole = translationOf(versionIn(entry, client.project));
   const known = recordedImages(whole.services.map(({ workload }) => workload));
   refuse(request.services.filter((name) => !known.has(name)).map((name) => `no such service: ${name}`));
