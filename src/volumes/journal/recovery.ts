@@ -65,7 +65,7 @@ async function replay(deps: RecoveryDeps, volume: string, reader: LogReader): Pr
   const base = await replays.baseOf({ volume, number });
   const span = spanAfter(await reader.outline(), base);
   const path = span && (await replays.replay('recovery', { volume, base }, { reader, span }));
-  const note = 'It lacked writes after a power failure, and was made anew from its journal.';
+  const note = 'It lacked writes after a power failure, and was recreated from its journal.';
   await disk.removeVolume(volume, { cause: 'deleted', reason: 'Recovered', note });
   await (path === undefined ? disk.restore(volume, number, bytes) : disk.restoreFrom(volume, path, bytes));
   await replays.discard('recovery', volume);

@@ -33,8 +33,8 @@ const LEAST_SHARE_BYTES = MIB;
 const MOST_FLOOR_BYTES = 64 * MIB;
 
 /**
- * The lowest limit under which all these pods write well on cgroup v2. The kernel there gives a container the same share
- * of the pool's limit as it has of the machine's memory.
+ * The lowest limit under which all these pods write well on cgroup v2. The kernel there gives a container the same
+ * share of the pool's limit as it has of the machine's memory.
  */
 export function dirtyFloor(pods: readonly Pod[], machineBytes: number): number {
   const limits = pods.flatMap(({ spec }) => {

@@ -3,7 +3,7 @@
  * during a cut, while the log is behind, and while the guard has made the subvolume read-only.
  */
 import { constants, fdatasync, fsync } from 'node:fs';
-import type { Cancel, Clock } from '../../../base/clock.js';
+import type { Clock } from '../../../base/clock.js';
 import type { Random } from '../../../base/random.js';
 import { readNumber } from '../log/commands.js';
 import { FileChanges } from './file-changes.js';
@@ -53,7 +53,7 @@ export class FileSystem {
   /** The process of the agent. */
   agent: number | undefined;
   private isFenced = false;
-  private cancelEnding: Cancel | undefined;
+  private isWatching = false;
   private readonly input = Buffer.alloc(MAX_MESSAGE_BYTES);
   private parked: (Wait & { readonly request: Buffer })[] = [];
   /** Each replies if its request is done, and returns whether it is. */
@@ -95,7 +95,8 @@ export class FileSystem {
   }
 
   private waitOf(request: Buffer): Wait {
-    this.cancelEnding ??= this.deps.clock.timer(END_WAITS_MS, () => this.endWaits());
+    if (!this.isWatching) this.deps.clock.timer(END_WAITS_MS, () => this.endWaits());
+    this.isWatching = true;
     return { unique: uniqueOf(request), thread: threadOf(request), sinceMs: this.deps.clock.monotonicMs() };
   }
 
@@ -109,8 +110,8 @@ export class FileSystem {
       return error === 0;
     };
     [this.waiting, this.parked] = [this.waiting.filter(goesOn), this.parked.filter(goesOn)];
-    const isEmpty = this.waiting.length + this.parked.length === 0;
-    this.cancelEnding = isEmpty ? undefined : clock.timer(END_WAITS_MS, () => this.endWaits());
+    this.isWatching = this.waiting.length + this.parked.length > 0;
+    if (this.isWatching) clock.timer(END_WAITS_MS, () => this.endWaits());
   }
 
   private answer(request: Buffer, outcome: Outcome): void {

@@ -18,7 +18,7 @@ import { identityOf, makeAnswer, TLS_OPTIONS } from '../log/wire.js';
 /** A writer that stays away for this long has gone on alone, or has lost its volume. */
 const ABSENCE_MS = 60_000;
 const HANDSHAKE_MS = 5_000;
-/** A writer that hears nothing while a frame trickles in would dial again, and begin that frame anew. */
+/** A writer that hears nothing while a frame trickles in would dial again, and restart that frame. */
 const HEARTBEAT_MS = 250;
 const KEEP_ALIVE_MS = 10_000;
 /** Connections that have yet to prove a key, from one address. */
