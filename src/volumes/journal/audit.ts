@@ -6,9 +6,12 @@ import { unlessMissing } from '../../base/expected-errors.js';
 const CHUNK_BYTES = 2 ** 20;
 /** Only the beginning of a larger file is compared, so that a sparse one cannot keep the audit busy. */
 const MAX_FILE_BYTES = 256 * CHUNK_BYTES;
-/** A directory's size, and every `ctime`, depend on how the tree came about. */
-const COMPARED = ['mode', 'uid', 'gid', 'mtimeNs'] as const;
-const COMPARED_OF_FILES = ['size', 'nlink', 'rdev'] as const;
+/**
+ * A directory's size, and every `ctime`, depend on how the tree came about. The rounds of Linux 6.1 do not always keep
+ * a directory's `mtime`.
+ */
+const COMPARED = ['mode', 'uid', 'gid'] as const;
+const COMPARED_OF_FILES = ['mtimeNs', 'size', 'nlink', 'rdev'] as const;
 
 export interface Trees {
   /** The snapshot from which both others descend. */

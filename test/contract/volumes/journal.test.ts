@@ -1,6 +1,6 @@
 /** The journal's daemon, receiver and replays on the real kernel. `SKEIN_FUZZ_SCALE=N` makes N times as many changes. */
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { constants, existsSync } from 'node:fs';
@@ -8,6 +8,7 @@ import { link, mkdir, open, readdir, readFile, rename, rm, stat, symlink, trunca
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'node:tls';
+import { promisify } from 'node:util';
 import { firstDifference } from '../../../src/volumes/journal/audit.js';
 import { STALL_MS } from '../../../src/volumes/journal/daemon/link.js';
 import { LogReader, spanAfter } from '../../../src/volumes/journal/log/log-reader.js';
@@ -25,6 +26,9 @@ const tree = async (path: string, ...times: 'times'[]) => (await python(WORK, 'l
   let pair: Pair;
   const at = (name: string) => join(pair.writer.mount, name);
   const commit = (name: string, data: string | Buffer) => writeFile(at(name), data, { flush: true });
+  /** On Linux 6.1, a process cannot start another while it waits in an fsync of FUSE. */
+  const commitApart = async (name: string, data: string) =>
+    void (await promisify(execFile)('sh', ['-c', 'printf %s "$1" >"$0" && sync "$0"', at(name), data]));
   const taken = async (name: string) => readFile(join(await pair.takeOver(), name), 'utf8');
   const ask: Pair['writer']['daemons']['ask'] = (...args) => pair.writer.daemons.ask(...args);
 
@@ -37,7 +41,7 @@ const tree = async (path: string, ...times: 'times'[]) => (await python(WORK, 'l
 
   /** The log between the copy's two newest snapshots turns the one into the other, to the last attribute. */
   async function assertReplayIsNextSnapshot(): Promise<void> {
-    const { copy } = pair;
+    const { copy, writer } = pair;
     const from = newestOf(await copy.disk.list(VOLUME))!;
     const to = await pair.round();
     const reader = () => new LogReader(join(copy.logsRoot, VOLUME, pair.log), pair.log);
@@ -47,7 +51,7 @@ const tree = async (path: string, ...times: 'times'[]) => (await python(WORK, 'l
     const base = await copy.replays.baseOf({ volume: VOLUME, number: from });
     const span = { from: spanAfter(await reader().outline(), base)!.from, to: end.position };
     const replayed = await copy.replays.replay('recovery', { volume: VOLUME, base }, { reader: reader(), span });
-    assert.deepEqual(await tree(replayed, 'times'), await tree(await copy.snapshots.pathOf(VOLUME, to), 'times'));
+    assert.deepEqual(await tree(replayed, 'times'), await tree(await writer.snapshots.pathOf(VOLUME, to), 'times'));
     assert.equal(await copy.logs.audit(VOLUME, pair.log, from, to), undefined);
     await pair.trim();
   }
@@ -100,14 +104,14 @@ const tree = async (path: string, ...times: 'times'[]) => (await python(WORK, 'l
   it('waits through an outage and an agent’s restart, and goes on alone only when it is told to', async () => {
     await pair.attach('fast', { hasCable: true });
     pair.cable!.isCut = true;
-    const first = await waiting(commit('rows', 'one'));
+    const first = await waiting(commitApart('rows', 'one'));
     await Promise.all([pair.writer.startAgent(), pair.copy.startAgent()]);
     pair.cable!.heal();
     assert.equal(await first.outcome, undefined);
     assert.equal(pair.session?.trouble, undefined);
 
     pair.cable!.isCut = true;
-    const second = await waiting(commit('rows', 'two'));
+    const second = await waiting(commitApart('rows', 'two'));
     await eventually('the daemon says that the log stalls', 4 * STALL_MS, () => pair.session?.trouble);
     await ask(VOLUME, 'detach', { log: 'another' });
     await ask(VOLUME, 'halt', { log: pair.log });
@@ -297,6 +301,9 @@ except OSError as error: print(error.errno)`;
     assert.equal(await pair.copy.logs.audit(VOLUME, pair.log, from, to), '"/rows" (content)');
     const base = await pair.copy.snapshots.pathOf(VOLUME, to);
     assert.ok(existsSync(base));
-    assert.match((await firstDifference({ base, replayed: base, expected: pair.writer.subvolume }))!, /mtimeNs/);
+    assert.equal(
+      await firstDifference({ base, replayed: base, expected: pair.writer.subvolume }),
+      '"/later" (missing)',
+    );
   });
 });
