@@ -60,7 +60,8 @@ describe('skein git', function () {
     await inWeb('echo written >/data/own');
     await ends('blog', await clone.push({ 'data/settings': 'pushed\n' }), 'Deployed');
     assert.equal(await inWeb('cat /data/own /data/settings'), 'written\npushed\n');
-    assert.equal((await skein('run', '-p', 'blog', 'report')).stdout.trim(), 'one');
+    const report = await skein('run', '-p', 'blog', 'report');
+    assert.equal(report.stdout.trim(), 'one', report.stderr);
     await git(['remove', 'blog', '--yes']);
   });
 });

@@ -5,6 +5,7 @@
  */
 import { claimNamesOf } from '../../../api/devices/claims.js';
 import { keyOf, type KubeObject } from '../../../api/object.js';
+import { pullSecretPlaces } from '../../../api/skein/registry-logins.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import type { ResourceSlice } from '../../../api/types/resource-v1.js';
 import type { VolumeAttachment } from '../../../api/types/storage-v1.js';
@@ -74,11 +75,13 @@ export class NodePods {
     return (this.lookup.get(key) as VolumeAttachment | undefined)?.spec.nodeName === node;
   }
 
-  /** Named by a pod itself, or by a volume that one of its claims is bound to. */
+  /** Named by a pod itself or by a volume that one of its claims is bound to, or with the logins for its images. */
   usesSecret(node: string, namespace: string, name: string): boolean {
     for (const pod of this.byNode.get(node)?.values() ?? []) {
       const { secrets, claims } = podReferences(pod);
       if (namespaceOf(pod) === namespace && secrets.has(name)) return true;
+      if (pullSecretPlaces(namespaceOf(pod)).some((one) => one.namespace === namespace && one.name === name))
+        return true;
       for (const claim of claims) {
         const volume = this.volumeOf(namespaceOf(pod), claim);
         if (volume && volumeNeedsSecret(volume, namespace, name)) return true;

@@ -76,6 +76,8 @@ describe('the node authorizer', () => {
     for (const name of ['pull', 'env', 'volume', 'projected']) assert.equal(allows({ name }), true, name);
     for (const name of ['foreign', 'all', '']) assert.equal(allows({ name }), false, name);
     assert.equal(allows({ name: 'pull', namespace: 'other' }), false);
+    for (const namespace of ['ns', 'kube-system', 'other'])
+      assert.equal(allows({ name: 'skein-registry-logins', namespace }), namespace !== 'other', namespace);
     assert.equal(allows({ name: 'pull', verb: 'watch' }), true);
     assert.equal(allows({ name: 'pull', verb: 'update' }), false);
     for (const name of ['all', 'part']) assert.equal(allows({ resource: 'configmaps', name }), true, name);
