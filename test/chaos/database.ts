@@ -8,7 +8,7 @@ import { JOURNAL_ANNOTATION } from '../../src/api/storage/journal.js';
 import type { Cluster } from '../e2e/harness/cluster.js';
 import { run } from '../e2e/harness/command.js';
 import { eventually } from '../support/eventually.js';
-import { canRun } from '../support/frozen.js';
+import { canRun, isFreezing } from '../support/frozen.js';
 import type { Engine, Place } from './engine.js';
 import { postgres } from './postgres.js';
 import { rowsFile } from './rows-file.js';
@@ -137,8 +137,10 @@ export class Database {
     const script = 'grep -Hs -e "/volumes/$0[/ ].* - btrfs " -e " /data .* - fuse.skein .*/$0 " /proc/[0-9]*/mountinfo';
     while (!signal.aborted) {
       const { stdout } = await run('sh', ['-c', script, this.volume]);
-      const users = [...stdout.matchAll(/^\/proc\/(\d+)\/.* - (?:btrfs|fuse\.skein) (\S+)/gm)];
-      const devices = [...new Set(users.filter(([, pid]) => canRun(Number(pid))).map(([, , device]) => device))];
+      const users = [...stdout.matchAll(/^\/proc\/(\d+)\/.* - (btrfs|fuse\.skein) (\S+)/gm)];
+      const runs = ([, pid, type]: RegExpExecArray) =>
+        canRun(Number(pid)) && (type === 'btrfs' || !isFreezing(Number(pid)));
+      const devices = [...new Set(users.filter(runs).map(([, , , device]) => device))];
       if (devices.length > 1) this.broken.push(`database: two machines had the volume at once (${devices.join(', ')})`);
       await sleep(SAMPLE_MS, undefined, { signal }).catch(() => undefined);
     }

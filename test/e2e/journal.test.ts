@@ -7,8 +7,10 @@ import { IN_SYNC_CONDITION, markOf } from '../../src/api/storage/journal.js';
 import { Database } from '../chaos/database.js';
 import { rowsFile } from '../chaos/rows-file.js';
 import { eventually } from '../support/eventually.js';
+import { canRun, isFreezing } from '../support/frozen.js';
 import type { Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
+import { run } from './harness/command.js';
 import { commandLine, MAIN } from './harness/program.js';
 import { loudlySkipped } from './harness/report.js';
 import { assertInTime } from './harness/timing.js';
@@ -163,6 +165,37 @@ describe('a project whose volumes have a journal', function () {
   }
 
   it('fails over in time, with every acknowledged write, when its machine loses power', () => assertInTime(loseWriter));
+
+  it('leaves a writer that is cut off in an fsync, which then never runs again', async () => {
+    const { writer, copy } = await inSync();
+    const [id] = /\w{64}/.exec((await pod()).status.containerStatuses[0].containerID)!;
+    const processes = async () => {
+      const { stdout } = await run('sh', ['-c', 'grep -ls "$0" /proc/[0-9]*/cgroup | cut -d/ -f3', id]);
+      return (stdout.match(/\d+/g) ?? []).map(Number);
+    };
+    await cluster.lab.cut(writer);
+    const stranded = cluster.lab.exec(writer, [
+      'docker',
+      'exec',
+      id,
+      'sh',
+      '-c',
+      'echo 0 | dd of=/data/stray conv=fsync',
+    ]);
+    await commitsAgain();
+    assert.equal((await pod()).spec.nodeName, `h${copy}`);
+    const old = await processes();
+    assert.ok(old.length > 1);
+    assert.deepEqual(
+      old.filter((pid) => canRun(pid) && !isFreezing(pid)),
+      [],
+    );
+    await cluster.lab.heal(writer);
+    assert.notEqual((await stranded).code, 0);
+    await eventually('the old container has gone', 60_000, async () => (await processes()).length === 0);
+    await cluster.allReady();
+    await assertNothingIsMissing();
+  });
 
   it('goes on alone without its copy, which then does not take over', async () => {
     const { writer, copy } = await inSync();

@@ -20,6 +20,19 @@ export function canRun(pid: number): boolean {
   return pending !== undefined && (BigInt(`0x${pending}`) & SIGKILL_BIT) === 0n && read(`/proc/${pid}/cmdline`) !== '';
 }
 
+/**
+ * Whether the process sleeps in the kernel, and its cgroup is being frozen. It cannot return to its program then. A cgroup stays in
+ * that state while one of its processes waits for a journal.
+ */
+export function isFreezing(pid: number): boolean {
+  const groups = read(`/proc/${pid}/cgroup`);
+  const [v1, v2] = [/:freezer:(.*)/.exec(groups)?.[1], /^0::(.*)/m.exec(groups)?.[1]];
+  const isAsked =
+    read(`/sys/fs/cgroup/freezer${v1}/freezer.state`).startsWith('FREEZING') ||
+    ['', '/unified'].some((root) => read(`/sys/fs/cgroup${root}${v2}/cgroup.freeze`).startsWith('1'));
+  return isAsked && /^State:\t[DS]/m.test(read(`/proc/${pid}/status`));
+}
+
 /** Whether the kernel has frozen the process with its cgroup, or stopped it. */
 export function isFrozen(pid: number | undefined): boolean {
   const status = read(`/proc/${pid}/status`);
