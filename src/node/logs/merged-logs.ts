@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { mergeByTime } from './merge-by-time.js';
 import { parseLabelSelector } from '../../api/selectors/label.js';
 import { filesOf } from './cri-file.js';
-import { fromCri, lineJoiner, sortable } from '../runtime/cri-lines.js';
+import { fromCri, lineJoiner, sortable, type LogLine } from '../runtime/cri-lines.js';
 import { sourceOf, type LogFeed, type MergedLine } from './log-feed.js';
 import { loggedPods } from './pod-logs.js';
 import type { LoggedPod } from './logged-pod.js';
@@ -57,17 +57,26 @@ async function* linesOf(folder: string, source: string, sinceMs: number): AsyncG
   const since = sortable(new Date(sinceMs).toISOString());
   for (const run of runs.toSorted((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10))) {
     const joined = lineJoiner();
+    let unfinished: LogLine | undefined;
     for (const path of await filesOf(join(folder, run))) {
       const found = await stat(path).catch(() => undefined);
       if (!found || found.mtimeMs < sinceMs) continue;
       for await (const line of textLines(path)) {
         const parsed = fromCri(line);
         const text = parsed && joined(parsed);
+        if (parsed) unfinished = text === undefined ? parsed : undefined;
         if (text === undefined) continue;
         const time = sortable(parsed?.time ?? '');
         if (time >= since) yield { time, source, text };
       }
     }
+    // A program may end without a line break.
+    if (unfinished && sortable(unfinished.time) >= since)
+      yield {
+        time: sortable(unfinished.time),
+        source,
+        text: joined({ ...unfinished, text: '', partial: false }) ?? '',
+      };
   }
 }
 

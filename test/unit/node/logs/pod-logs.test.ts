@@ -286,6 +286,8 @@ describe('logs for collectors', () => {
     await eventually('four lines', 5_000, async () => (await read(0)).length >= 4);
     assert.deepEqual(await read(0), ['default/a1/c 1', 'default/a2/c 2', 'default/a1/c 3+', 'default/a2/c 4']);
     assert.deepEqual(await read(BEGIN + 2_000), ['default/a1/c 3+', 'default/a2/c 4']);
+    await say('a2-0', 'the last');
+    await until('default/a2/c the last', async () => (await read(0)).at(-1) ?? '');
   });
 
   it('goes on with what is said, also to a reader that was too slow', async () => {
