@@ -9,6 +9,7 @@ import { lineOf, nameOfFlag, parseDockerfile, rewritten, type Dockerfile } from 
 import { stagesOf } from '../../api/dockerfile/stages.js';
 import { DockerfileError, platformArguments } from '../../api/dockerfile/variables.js';
 import { DOCKERFILE, MAX_BUILD_MS, optionBeyondClassic, type BuildRequest } from '../../api/skein/builds.js';
+import { isRefusedPull, loginAdvice } from '../../api/skein/registry-logins.js';
 import { bytesText } from '../../base/bytes-text.js';
 import { errorText } from '../../base/log.js';
 import { DockerEngine, jsonLines } from '../../node/runtime/docker/engine.js';
@@ -139,10 +140,15 @@ export class ClassicBuilder implements Builder {
       { signal, extraTimeMs: MAX_BUILD_MS },
     );
     let id = '';
+    /** The image of the current step, if that is a FROM. */
+    let base: string | undefined;
     for await (const { stream = '', aux, errorDetail } of jsonLines(output) as AsyncIterable<Progress>) {
       const hint =
         errorDetail?.code === KILLED ? `; a step may use ${bytesText(holder.HostConfig.Memory ?? 0)} of memory` : '';
+      if (base && isRefusedPull(errorDetail?.message ?? ''))
+        throw new Error(`${errorDetail?.message}\n${loginAdvice(base, this.job.pod.metadata.namespace)}`);
       if (errorDetail) throw new Error(`${errorDetail.message}${hint}`);
+      if (stream.startsWith('Step ')) base = /^Step \S+ : FROM (?:--\S+ )*([^\s$]+)(?:\s|$)/i.exec(stream)?.[1];
       this.named.add(/^ ---> ([\da-f]{12})\n$/.exec(stream)?.[1] ?? '');
       id = aux?.ID ?? id;
       log(stream);
