@@ -52,7 +52,7 @@ export class BaseImages {
     const result = await Promise.race([ensured, stopped]);
     if (result?.ok) return result.image;
     const message = result?.message.replace('rpc error: code = Unknown desc = ', '') ?? 'the build was stopped';
-    const advice = isRefusedPull(message) ? `\n${loginAdvice(reference, pod.metadata.namespace)}` : '';
+    const advice = isRefusedPull(message) ? `. ${loginAdvice(reference, pod.metadata.namespace)}` : '';
     throw new Error(`cannot get ${reference}: ${message}${advice}`);
   }
 }

@@ -146,7 +146,7 @@ export class ClassicBuilder implements Builder {
       const hint =
         errorDetail?.code === KILLED ? `; a step may use ${bytesText(holder.HostConfig.Memory ?? 0)} of memory` : '';
       if (base && isRefusedPull(errorDetail?.message ?? ''))
-        throw new Error(`${errorDetail?.message}\n${loginAdvice(base, this.job.pod.metadata.namespace)}`);
+        throw new Error(`${errorDetail?.message}. ${loginAdvice(base, this.job.pod.metadata.namespace)}`);
       if (errorDetail) throw new Error(`${errorDetail.message}${hint}`);
       if (stream.startsWith('Step ')) base = /^Step \S+ : FROM (?:--\S+ )*([^\s$]+)(?:\s|$)/i.exec(stream)?.[1];
       this.named.add(/^ ---> ([\da-f]{12})\n$/.exec(stream)?.[1] ?? '');
