@@ -36,9 +36,9 @@ const figure = (
 const COLUMNS: readonly Column<Series>[] = [
   { title: 'Service', width: 'minmax(8rem, 1.5fr)', cell: ({ name }) => name, by: ({ name }) => name },
   figure('CPU now', ({ now }) => now?.cpu, cpuText),
-  { ...figure('CPU at most', ({ cpu }) => peakOf(cpu), cpuText), small: 'hide' },
+  { ...figure('CPU at most', ({ cpu, now }) => peakOf([...cpu, now?.cpu ?? 0]), cpuText), small: 'hide' },
   figure('Memory now', ({ now }) => now?.memory, bytesText),
-  { ...figure('Memory at most', ({ memory }) => peakOf(memory), bytesText), small: 'hide' },
+  { ...figure('Memory at most', ({ memory, now }) => peakOf([...memory, now?.memory ?? 0]), bytesText), small: 'hide' },
   { ...figure('Requests', ({ requests }) => sumOf(requests), countText), small: 'hide' },
   { ...figure('5xx', ({ errors }) => sumOf(errors), countText), small: 'hide' },
 ];
