@@ -172,7 +172,11 @@ describe('four databases on a volume with a journal', function () {
       await copy.logs.sweep(VOLUME, pair.log);
       await (running = new Databases(writer.mount, sockets())).start();
       const before = await running.counts();
-      assert.equal(lacking(acknowledged, before), 0, `the writer lacks commits before cut ${cut}`);
+      assert.equal(
+        lacking(acknowledged, before),
+        0,
+        `before cut ${cut}, the writer lacks ${JSON.stringify({ acknowledged, before })}`,
+      );
       acknowledged = { ...before };
       const committing = running.commit(acknowledged);
       await eventually(

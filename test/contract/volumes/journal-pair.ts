@@ -164,13 +164,15 @@ class Cable {
   private readonly sockets = new Set<Socket>();
   private readonly server = createServer((client) => {
     const server = connect(this.port, '127.0.0.1');
+    // A connection that has lost bytes stays silent for good.
+    let isLost = false;
     for (const [from, to] of [
       [client, server],
       [server, client],
     ] as const) {
       this.sockets.add(from.setNoDelay(true));
-      from.on('data', (data) => this.isCut || to.write(data));
-      from.on('error', () => undefined).on('close', () => this.sockets.delete(from) && to.destroy());
+      from.on('data', (data) => (isLost ||= this.isCut) || to.write(data));
+      from.on('error', () => undefined).on('close', () => this.sockets.delete(from) && !isLost && to.destroy());
     }
   });
 
@@ -181,15 +183,9 @@ class Cable {
     return (this.server.address() as AddressInfo).port;
   }
 
-  /** What was sent meanwhile is lost, so its connections end. */
-  heal(): void {
-    this.isCut = false;
-    for (const socket of this.sockets) socket.destroy();
-  }
-
   close(): void {
     this.server.close();
-    this.heal();
+    for (const socket of this.sockets) socket.destroy();
   }
 }
 
@@ -281,8 +277,10 @@ export class Pair {
     const pids = await Promise.all(sides.map((side) => side.pids()));
     for (const pid of pids.flat()) process.kill(pid, 'SIGSTOP');
     await python('-c', SHUT_DOWN, ...sides.map(({ root }) => root));
+    // They get their signals first. SQLite would take a directory that it can no longer open for a flushed one.
+    const stopping = stopUsers?.();
     for (const pid of pids.flat()) process.kill(pid, 'SIGKILL');
-    await stopUsers?.();
+    await stopping;
     for (const [at, side] of sides.entries()) await side.switchOff(pids[at]);
     for (const side of sides) await side.boot();
   }

@@ -106,7 +106,7 @@ const tree = async (path: string, ...times: 'times'[]) => (await python(WORK, 'l
     pair.cable!.isCut = true;
     const first = await waiting(commitApart('rows', 'one'));
     await Promise.all([pair.writer.startAgent(), pair.copy.startAgent()]);
-    pair.cable!.heal();
+    pair.cable!.isCut = false;
     assert.equal(await first.outcome, undefined);
     assert.equal(pair.session?.trouble, undefined);
 
