@@ -27,8 +27,9 @@ const tree = async (path: string, ...times: 'times'[]) => (await python(WORK, 'l
   const at = (name: string) => join(pair.writer.mount, name);
   const commit = (name: string, data: string | Buffer) => writeFile(at(name), data, { flush: true });
   /** On Linux 6.1, a process cannot start another while it waits in an fsync of FUSE. */
-  const commitApart = async (name: string, data: string) =>
-    void (await promisify(execFile)('sh', ['-c', 'printf %s "$1" >"$0" && sync "$0"', at(name), data]));
+  const commitApart = async (name: string, data: string) => {
+    await promisify(execFile)('sh', ['-c', 'printf %s "$1" >"$0" && sync "$0"', at(name), data]);
+  };
   const taken = async (name: string) => readFile(join(await pair.takeOver(), name), 'utf8');
   const ask: Pair['writer']['daemons']['ask'] = (...args) => pair.writer.daemons.ask(...args);
 
