@@ -28,8 +28,9 @@ export const projects: Suite = {
     },
     {
       when: 'the time of a scheduled job has passed while the cluster was down',
-      // No daily time lies within the last 10 minutes and 12 hours ahead.
+      // No daily time lies within the last 10 minutes and 12 hours ahead. An earlier case's run would make up for it.
       provoke: `at="0 $(date -u -d '12 hours' +%-H) * * *"
+        command kubectl -n shop delete jobs --all
         command kubectl -n shop patch cronjob app -p '{"spec": {"schedule": "'"$at"'"},
           "metadata": {"annotations": {"compose.skein.dev/scheduled-since": "2020-01-01T00:00:00Z active UTC '"$at"'"}}}'`,
       expect: { ScheduledRunMissed: [/was due at/, /runs it now/] },
