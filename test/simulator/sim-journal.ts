@@ -165,7 +165,7 @@ export class SimJournal {
         this.replayed(volume, imageOf(volume).snapshots.get(numberText(number)) as SimSnapshot, marked);
         await pause();
       },
-      drop: (volume) => pause().then(() => (this.seal(volume), imageOf(volume).logs.clear())),
+      giveUp: (volume) => pause().then(() => (this.seal(volume), imageOf(volume).logs.clear())),
     };
     const handlers: NodeHandlers = {
       'journals.open': async ({ volume, log }) => {

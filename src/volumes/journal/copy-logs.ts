@@ -4,8 +4,8 @@
  * Invariant: a log goes only when a snapshot after its last cut is here, or when the volume's copy goes. Until then
  * every volume that is made from a snapshot with a cut gets what follows that cut.
  */
-import { mkdir, readdir, rm, rmdir } from 'node:fs/promises';
-import { join } from 'node:path';
+import { mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import { waitAtMost } from '../../base/at-most.js';
 import type { Clock } from '../../base/clock.js';
 import { syncDirectory } from '../../base/directories.js';
@@ -184,13 +184,32 @@ export class CopyLogs {
     });
   }
 
-  /** For a copy that goes, and for logs whose loss a user has accepted. */
-  drop(volume: string): Promise<void> {
+  /** For a copy that goes. */
+  async drop(volume: string): Promise<void> {
+    await this.removeAll(volume, (directory) => this.erase(directory));
+    await rm(this.asideOf(volume), { recursive: true, force: true });
+  }
+
+  /** For logs whose loss a user has accepted. They count no more, and stay for a repair by hand. */
+  giveUp(volume: string): Promise<void> {
+    return this.removeAll(volume, async (directory) => {
+      await mkdir(this.asideOf(volume), { recursive: true, mode: 0o700 });
+      await rename(directory, join(this.asideOf(volume), basename(directory)));
+      this.lastCuts.delete(directory);
+    });
+  }
+
+  private asideOf(volume: string): string {
+    checkVolumeName(volume);
+    return join(`${this.root}-given-up`, volume);
+  }
+
+  private removeAll(volume: string, remove: (directory: string) => Promise<void>): Promise<void> {
     return this.turns.take(volume, async () => {
       const logs = await this.sealAll(volume);
       if (logs.length === 0) return;
       await this.unstage(volume);
-      for (const { directory } of logs) await this.erase(directory);
+      for (const { directory } of logs) await remove(directory);
       await syncDirectory(this.directoryOf(volume));
       await this.removeIfEmpty(volume);
     });

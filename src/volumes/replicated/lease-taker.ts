@@ -42,7 +42,7 @@ export interface ReceivedLogs {
   list(volume: string): Promise<string[]>;
   /** Seals the volume's logs and replays them, for `restore`. Throws unless a `marked` one continues the snapshot. */
   replay(member: Member, marked: string | undefined): Promise<unknown>;
-  drop(volume: string): Promise<void>;
+  giveUp(volume: string): Promise<void>;
 }
 
 export interface LeaseTakerDeps extends HoldingsDeps {
@@ -137,7 +137,7 @@ export class LeaseTaker {
         });
       log.warn('a volume goes on from its snapshot', { volume: volumes.join(), reason: text });
       // The snapshots are of one instant only without all logs.
-      for (const volume of volumes) await logs?.drop(volume);
+      for (const volume of volumes) await logs?.giveUp(volume);
       return false;
     }
   }

@@ -161,7 +161,7 @@ const tree = async (path: string, ...times: 'times'[]) => (await python(WORK, 'l
     const direct = await open(at('direct'), constants.O_WRONLY | constants.O_CREAT | constants.O_DSYNC);
     assert.equal(await taken('rows'), 'before');
     const [synced, written] = await Promise.all([waiting(commit('rows', 'after')), waiting(direct.write('x'))]);
-    assert.equal(pair.session?.isHalted, true);
+    await eventually('the log has halted', 30_000, () => pair.session?.isHalted);
     await pair.writer.daemons.kill(VOLUME);
     assert.deepEqual([await synced.outcome, await written.outcome], ['ECONNABORTED', 'ECONNABORTED']);
     await direct.close().catch(() => undefined);
@@ -197,6 +197,13 @@ const tree = async (path: string, ...times: 'times'[]) => (await python(WORK, 'l
     const bytes = await readFile(segment);
     await writeFile(segment, bytes.fill('!', bytes.indexOf('row 7'), bytes.indexOf('row 7') + 1));
     await assert.rejects(pair.takeOver(), { code: 'ERR_LOG_DAMAGED' });
+
+    const aside = join(`${pair.copy.logsRoot}-given-up`, VOLUME, pair.log, '0');
+    await pair.copy.logs.giveUp(VOLUME);
+    assert.deepEqual(await pair.copy.logs.list(VOLUME), []);
+    assert.ok(bytes.equals(await readFile(aside)));
+    await pair.copy.logs.drop(VOLUME);
+    assert.ok(!existsSync(aside));
   });
 
   it('follows a file to a hard link that the kernel has never seen, and past a rename of an open file', async () => {

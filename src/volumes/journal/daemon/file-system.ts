@@ -103,7 +103,7 @@ export class FileSystem {
   /** An error acknowledges nothing. */
   private endWaits(): void {
     const { clock, device } = this.deps;
-    const stuckAgent = this.session?.status.trouble === undefined ? undefined : this.agent;
+    const stuckAgent = this.isFenced || this.session?.status.trouble !== undefined ? this.agent : undefined;
     const goesOn = (wait: Wait) => {
       const error = errorOf(wait, clock.monotonicMs(), stuckAgent);
       if (error !== 0) reply(device, wait.unique, error);

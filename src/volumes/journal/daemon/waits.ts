@@ -29,7 +29,7 @@ function isKilled(thread: number): boolean {
 
 /**
  * The error with which a wait must end now, or 0.
- * @param stuckAgent the agent's process, while the log does not advance.
+ * @param stuckAgent the agent's process, while the log does not advance or the volume is fenced.
  */
 export function errorOf({ thread, sinceMs }: Wait, nowMs: number, stuckAgent: number | undefined): number {
   if (isKilled(thread)) return -errno.EINTR;
