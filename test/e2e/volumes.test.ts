@@ -1,8 +1,10 @@
 /** A database on a volume with copies, on real hosts: it moves with everything when its machine is drained, and never runs on two when that is cut off. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
+import { nodesOfVolume } from '../../src/api/storage/claims.js';
+import { ownerLeaseOf } from '../../src/api/storage/current-copies.js';
 import { FAIL_OVER } from '../../src/api/storage/failovers.js';
-import { acceptedCopiesOf } from '../../src/api/storage/lease-notes.js';
+import { acceptedCopiesOf, copiedAtOf } from '../../src/api/storage/lease-notes.js';
 import { Database } from '../chaos/database.js';
 import { rowsFile } from '../chaos/rows-file.js';
 import { summaryOf, webhookServer } from '../support/alert-servers.js';
@@ -53,7 +55,17 @@ describe('a database on a volume with copies', function () {
       const { status } = await (await cluster.api(1)).get(CLAIM);
       return status.conditions?.some(({ reason }: Json) => reason === 'CopyFollows') || undefined;
     });
-    const { spec } = await (await cluster.api(1)).get(POD);
+    const api = await cluster.api(1);
+    // Just after a failover, that condition is still the former writer's.
+    await eventually('the Lease has the time of each copy', 60_000, async () => {
+      const { volumeName } = (await api.get(CLAIM)).spec;
+      const { items } = await api.get('/apis/coordination.k8s.io/v1/namespaces/kube-system/leases');
+      const lease = ownerLeaseOf(volumeName, new Map(items.map((one: Json) => [one.metadata.name, one])));
+      const homes = nodesOfVolume(await api.get(`/api/v1/persistentvolumes/${volumeName}`));
+      const copies = homes.filter((home) => home !== lease?.spec?.holderIdentity);
+      return copies.length > 0 && copies.every((home) => copiedAtOf(lease).has(home));
+    });
+    const { spec } = await api.get(POD);
     const host = Number(spec.nodeName.slice(1));
     return { host, other: (host % 3) + 1 };
   }
