@@ -9,23 +9,29 @@ import { request as httpsRequest } from 'node:https';
 import type { Clock } from '../base/clock.js';
 import { dialWithin } from '../base/dial-timeout.js';
 import { errorText } from '../base/log.js';
+import { pollUntil } from '../base/poll.js';
 import { ApiError, notFoundPath } from '../api/errors.js';
 import type { NodeServers } from '../cluster/network/node-servers.js';
 import type { RouteCall } from '../control/apiserver/http/routes.js';
 import { sendBytes } from '../control/apiserver/http/response.js';
 import { ADMIN, type CertificatePem, type ClusterCa } from '../security/ca/authority.js';
 import type { PeerMesh } from '../p2p/peer-mesh.js';
+import type { Replica } from '../store/replication/replica.js';
+import { isWorkerIn } from './join-endpoints.js';
 import { askWitness } from './witness-upgrades.js';
 
 const FORWARDED = ['skein/v1/status', 'skein/v1/upgrade', 'skein/v1/chaos', 'skein/v1/role'];
 const USER = 'system:skein:forwarder';
 const CERTIFICATE_LIFE_MS = 24 * 3_600_000;
 const MAX_ANSWER_BYTES = 16 * 2 ** 20;
+/** After a start, two peers follow the sequencer before they are connected to each other. */
+const CONNECTING_MS = 10_000;
 
 export interface PeerForwarderDeps {
   readonly clock: Clock;
-  readonly servers: Pick<NodeServers, 'api'>;
+  readonly servers: Pick<NodeServers, 'api' | 'kubelet'>;
   readonly mesh: Pick<PeerMesh, 'peers' | 'openStream'>;
+  readonly replica: Replica;
   /** The CA that signs now. */
   readonly ca: () => Pick<ClusterCa, 'issueClient'>;
 }
@@ -44,13 +50,21 @@ export class PeerForwarder {
     const [name = '', ...segments] = call.rest.split('/');
     const path = segments.join('/');
     if (!FORWARDED.includes(path)) throw notFoundPath();
-    const witness = this.deps.mesh.peers().find((peer) => peer.witness && peer.name === name && peer.connection);
+    const { clock, mesh, servers } = this.deps;
+    const connected = () => mesh.peers().find((peer) => peer.witness && peer.name === name && peer.connection);
+    await pollUntil(clock, 50, CONNECTING_MS, () => !this.isVoter(name) || Boolean(connected() ?? servers.api(name)));
+    const witness = connected();
     if (witness && path !== 'skein/v1/upgrade') throw notFoundPath();
     const answer = witness ? this.toWitness(witness.id, call) : this.exchange(name, `/${path}${call.url.search}`, call);
     const { status, body } = await answer.catch((error: unknown) => {
       throw new ApiError(503, 'ServiceUnavailable', `cannot reach the peer ${name}: ${errorText(error)}`);
     });
     await sendBytes(call.request, call.response, status, body);
+  }
+
+  private isVoter(name: string): boolean {
+    const { registry, view } = this.deps.replica;
+    return registry?.peers.some((peer) => peer.name === name && view?.voters.includes(peer.id)) === true;
   }
 
   private async toWitness(id: string, { request, url, upload }: RouteCall): Promise<Answer> {
@@ -60,7 +74,9 @@ export class PeerForwarder {
   }
 
   private async exchange(name: string, path: string, { request, response, upload }: RouteCall): Promise<Answer> {
-    const server = this.deps.servers.api(name);
+    const { replica, servers } = this.deps;
+    // A worker's API port leads to a peer.
+    const server = isWorkerIn(replica, name) ? servers.kubelet(name) : servers.api(name);
     if (!server) throw new Error('it is not connected');
     const { certPem: cert, keyPem: key } = await this.certificate();
     const options = { ...server, cert, key, path, method: request.method, agent: false };

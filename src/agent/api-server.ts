@@ -3,7 +3,7 @@ import { warningTexts } from '../api/problems/peer.js';
 import { processHarm } from '../admin/chaos.js';
 import { ClusterMetrics } from '../admin/cluster-metrics.js';
 import { clientPeers, dashboardOf } from '../admin/dashboard.js';
-import { removeMachine, joinEndpoints, isFullPeerIn, isWorkerIn } from '../admin/join-endpoints.js';
+import { removeMachine, joinEndpoints, isFullPeerIn } from '../admin/join-endpoints.js';
 import { PeerForwarder } from '../admin/peer-forwarding.js';
 import { createAdminApi, type AdminDeps } from '../admin/routes.js';
 import { describeStatus } from '../admin/status.js';
@@ -72,13 +72,7 @@ function adminDeps(peer: Peer, features: PeerFeatures): Omit<AdminDeps, 'importI
       level: () => replica.level,
     }),
     network: (test) => sites.reports.collect(test),
-    forwarder: new PeerForwarder({
-      clock,
-      ca: () => keyring.ca,
-      mesh: mesh.peerMesh,
-      // A worker's API port leads to a peer.
-      servers: { api: (name) => (isWorkerIn(replica, name) ? servers.kubelet(name) : servers.api(name)) },
-    }),
+    forwarder: new PeerForwarder({ clock, ca: () => keyring.ca, mesh: mesh.peerMesh, replica, servers }),
     sessions,
     oidc,
     dashboard: dashboardOf(peer.identity.clusterId, membership, replica),

@@ -42,10 +42,13 @@ describe('a witness', function () {
     await eventually('the witness is gone', 30_000, async () => (await second.status()).view?.voters.length === 2);
     await witness.start(MAIN, ...asWitness);
     await second.ready(3);
-    const releases = (await second.status()).peers.map(({ version }: Json) => releaseOf(version));
-    assert.deepEqual(releases, Array(3).fill(packageVersion()));
     const upgrade = `/skein/v1/via/${witness.name}/skein/v1/upgrade`;
     assert.equal((await (await second.open()).get(upgrade)).onTrial, false);
+    await eventually('all releases are known', 30_000, async () => {
+      const releases = (await second.status()).peers.map(({ version }: Json) => releaseOf(version));
+      assert.deepEqual(releases, Array(3).fill(packageVersion()));
+      return true;
+    });
     // The witness's own answer, although it has not read all of a large archive.
     await assert.rejects(
       (await second.open()).call('POST', `${upgrade}?sha256=x`, 'x'.repeat(2 ** 20)),
