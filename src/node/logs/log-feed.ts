@@ -24,17 +24,21 @@ export const sourceOf = ({ namespace, name }: LoggedPod, container: string): str
 export class LogFeed {
   private readonly followers = new Set<LogReader>();
 
-  /** Returns the function that receives the lines of one run of a container. */
-  source(pod: LoggedPod, container: string): (lines: readonly LogLine[]) => void {
+  /** Returns what receives the lines of one run of a container, and its end. */
+  source(pod: LoggedPod, container: string): { take: (lines: readonly LogLine[]) => void; end: () => void } {
     const join = lineJoiner();
     const source = sourceOf(pod, container);
-    return (lines) => {
+    let unfinished: LogLine | undefined;
+    const take = (lines: readonly LogLine[]) => {
       const whole = lines.flatMap((line): MergedLine[] => {
         const text = join(line);
+        unfinished = text === undefined ? line : undefined;
         return text === undefined ? [] : [{ time: sortable(line.time), source, text }];
       });
       for (const follower of this.followers) if (follower.wants(pod, container)) follower.take(whole);
     };
+    // A program may end without a line break.
+    return { take, end: () => unfinished && take([{ ...unfinished, text: '', partial: false }]) };
   }
 
   /** Follows the feed until the returned function is called. */

@@ -127,14 +127,14 @@ export class PodLogs implements Service {
       const from = await this.deps.runtime.logFile?.(id);
       if (from === undefined || this.copies.has(id) || this.stopping) return;
       const { path: to, note } = await this.place(container);
-      const onLines = this.deps.feed?.source(note, container.name);
+      const feed = this.deps.feed?.source(note, container.name);
       const { limits } = this.options;
       const copy = new LogCopy(this.deps.clock, {
         from,
         to,
         limits,
         charge: this.chargeTo(pod),
-        ...(onLines ? { onLines } : {}),
+        ...(feed ? { onLines: feed.take } : {}),
       });
       const done = copy
         .run()
@@ -142,7 +142,9 @@ export class PodLogs implements Service {
         .finally(() => {
           this.copies.delete(id);
           this.podOf.delete(id);
-          if (!this.stopping) this.finished.add(id);
+          if (this.stopping) return;
+          this.finished.add(id);
+          feed?.end();
         });
       this.copies.set(id, { copy, done });
       this.podOf.set(id, pod.uid);

@@ -312,6 +312,10 @@ describe('logs for collectors', () => {
     await say('a2-0', ...many.map((text) => `${text}\n`));
     await until('line 11999', async () => /line \d+(?=\n$)/.exec(await kept('a2'))?.[0] ?? '');
     for (const text of many) assert.equal(await next(), text);
+    await say('a1-0', 'no line break');
+    containers = containers.map((one) => (one.id === 'a1-0' ? { ...one, state: 'exited' } : one));
+    tell({ podUid: 'uid-a1' });
+    assert.equal(await next(), 'no line break');
     const end = next();
     gone.abort();
     assert.equal(await end, undefined);
