@@ -27,6 +27,7 @@ import { ONE_OFF_LABEL } from '../../../src/compose/translate/names.js';
 import { HttpClient } from '../../../src/client/http-client.js';
 import { graceOf } from '../../../src/node/kubelet/plan.js';
 import { hookFailureText } from '../../../src/node/kubelet/hooks.js';
+import { eventually } from '../../support/eventually.js';
 import { translated, type Json } from '../compose/project.js';
 import { useStage } from './compose-stage.js';
 import { skein } from './terminal.js';
@@ -259,6 +260,23 @@ describe("Docker Compose's commands in a cluster", function () {
     const patch = { metadata: { finalizers: null } };
     stage.meanwhile = () => stage.cluster.client.patch(CRONJOBS, stage.namespace, 'report', 'merge', patch);
     assert.match(await must('rm -f'), /cronjob\/report deleted/);
+  });
+
+  it('up --exit-code-from stops the schedules too', async () => {
+    write({
+      test: { image: 'test:1' },
+      report: { image: 'report:1', 'x-skein': { schedule: '0 3 * * *' } },
+    });
+    const ended = cli('up --exit-code-from test');
+    await eventually('it follows the output', 10_000, () => stage.requests.some((one) => one.includes('/log?')));
+    const pod = structuredClone((await list(PODS)).find((one) => one.spec.containers[0].name === 'test'));
+    Object.assign(pod.status.containerStatuses[0], { ready: false, state: { terminated: { exitCode: 4 } } });
+    await stage.cluster.client.updateStatus(PODS, pod);
+    assert.equal((await ended).code, 4);
+    assert.deepEqual(
+      (await list(CRONJOBS)).map(({ spec }) => spec.suspend),
+      [true],
+    );
   });
 
   for (const [line, seconds] of [
