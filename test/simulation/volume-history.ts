@@ -226,6 +226,21 @@ class History {
       if (world.lossy && random.int(3) === 0 && world.failOver()) await this.observe(machine, 'failover command');
     }
     if (world.problems.length === 0) await this.recover();
+    if (world.problems.length === 0 && world.hasJournal) await this.comeInSync();
+  }
+
+  /** A copy gets its mark without any help from writes. */
+  private async comeInSync(): Promise<void> {
+    const { world } = this;
+    const mayBeMarked = () =>
+      world.peers.length > 2 &&
+      !world.isManual &&
+      world.volumeNames.every((name) => world.writer?.journal?.has(name) && !world.writer.imageOf(name).isRotten);
+    world.isIdle = true;
+    for (let second = 0; mayBeMarked() && !markOf(world.lease); second++) {
+      if (second === 240) return world.fail('no copy gets in sync');
+      await world.clock.run(1_000);
+    }
   }
 
   private raiseLevel(): void {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { NODES } from '../../src/api/resource.js';
 import { formatMaintenance, MAINTENANCE } from '../../src/api/skein/maintenance.js';
+import { markOf } from '../../src/api/storage/journal.js';
 import { LEFT_BEHIND } from '../../src/api/storage/lease-notes.js';
 import { isQuiet, VOLUME_CHALLENGE_MS } from '../../src/volumes/replicated/lease-plan.js';
 import { COLD_START_MS } from '../../src/volumes/replicated/liveness.js';
@@ -23,8 +24,9 @@ for (const volumes of [['data'], ['wal', 'data']]) {
     let world: CountingWorld;
     let a: VolumeMachine, b: VolumeMachine, c: VolumeMachine;
 
-    async function found(peers = 3, worker?: string): Promise<void> {
-      world = Object.assign(new CountingWorld(1), { worker });
+    async function found(peers = 3, worker?: string, hasJournal = false): Promise<void> {
+      // With the first seed, a pod gets its volumes without a daemon.
+      world = Object.assign(new CountingWorld(hasJournal ? 2 : 1), { worker, hasJournal }, hasJournal && { lossy: [] });
       world.found(peers, 1, volumes);
       [a, b, c] = world.machines as [VolumeMachine, VolumeMachine, VolumeMachine];
       await world.clock.run(20_000);
@@ -56,6 +58,25 @@ for (const volumes of [['data'], ['wal', 'data']]) {
         assert.deepEqual([world.writer, world.tally.get('frozen')], [a, undefined]);
       });
     }
+
+    it('gets its journal in sync again at rest, and then rests and fails over', async () => {
+      await found(3, undefined, true);
+      await rest();
+      await world.clock.run(15 * 60_000);
+      const logOf = () => markOf(world.lease)?.log;
+      const before = logOf();
+      assert.ok(before);
+      b.journal?.killReceiver();
+      await until('another log is in sync', () => ![before, undefined].includes(logOf()), 30_000);
+      await world.clock.run(15 * 60_000);
+      const { writes } = world;
+      await world.clock.run(10 * 60_000);
+      assert.equal(world.writes, writes);
+      const content = a.image.volume;
+      a.switchOff(false);
+      await runsOn(b, 30_000);
+      hasAllOf(content);
+    });
 
     for (const isRestarted of [true, false]) {
       const event = isRestarted ? "its writer's agent restarts" : 'a question to that machine fails';

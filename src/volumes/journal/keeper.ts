@@ -53,7 +53,7 @@ export interface JournalKeeperDeps {
   readonly claims: ClaimSource;
   readonly daemons: DaemonSet;
   readonly leases: Pick<WriteLeases, 'holding' | 'groupOf' | 'recordOf' | 'setMark' | 'clearMark' | 'tryAcquire'>;
-  readonly replicator: Pick<Replicator, 'copyNow' | 'copiesOf' | 'newestAt'>;
+  readonly replicator: Pick<Replicator, 'snapshotNow' | 'copiesOf' | 'newestAt'>;
   readonly conditions: Pick<ClaimConditions, 'tellSync'>;
 }
 
@@ -210,7 +210,7 @@ export class JournalKeeper implements Service {
     const nowMs = clock.monotonicMs();
     if (!mark && nowMs >= memory.roundMs) {
       memory.roundMs = nowMs + ROUND_AGAIN_MS;
-      for (const { volume } of members) replicator.copyNow(volume);
+      for (const { volume } of members) replicator.snapshotNow(volume);
     }
     const news = members.flatMap(({ volume, daemon }) => {
       const newest = replicator.newestAt(volume, node);

@@ -134,6 +134,13 @@ export class Replicator implements Service {
     return () => this.copyState(name, sinceMs);
   }
 
+  /** Like {@link copyNow}, but with a new snapshot even if nothing was written since the last. */
+  snapshotNow(name: string): void {
+    const state = this.held.get(name);
+    if (state) state.quiet = undefined;
+    this.copyNow(name);
+  }
+
   /**
    * Must be awaited before a rewind or a load is reported done: from then on, no copy from before it takes over by
    * itself. Throws if the Lease cannot be written.
