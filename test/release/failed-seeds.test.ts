@@ -12,7 +12,7 @@ import { runRegroupingHistory, runVolumeHistory } from '../simulation/volume-his
 
 const SUITES = [
   { name: 'volume history ', run: runVolumeHistory, seeds: [11512, 15138, 17589, 24022, 29339, 32161, 33777, 5925020] },
-  { name: 'regrouping history ', run: runRegroupingHistory, seeds: [505, 971, 973] },
+  { name: 'regrouping history ', run: runRegroupingHistory, seeds: [505, 971, 973, 1319] },
   { name: 'data history ', run: runDataHistory, seeds: [344133, 28470466, 28470789, 31505026, 31505533] },
   { name: 'data history w', run: runWorkerHistory, seeds: [5924649, 5924696, 16075148] },
   { name: 'data history r', run: runRoleHistory, seeds: [16075085, 28470009, 28470017] },
@@ -22,8 +22,6 @@ const SUITES = [
 
 /** The one problem that each of these histories still has. test/README.md describes them. */
 const KNOWN_ISSUES: Record<string, RegExp> = {
-  'regrouping history 971': /^at \d+ s: the volume did not recover; last Event: VolumeDataMissing$/,
-  'regrouping history 973': /^at \d+ s: a was fenced although no majority can exist without it$/,
   'data history w5924649': /^reclaimed: \S+ of persistentvolumeclaims\/blog\/files on w0, which nobody deleted .*$/,
   'data history w5924696': /^(?:listed: \S+ on w0 is in use, but in the trash list .*\n?){2}$/,
   'data history d5924769': /^password: the volume of plain was initialized with another$/,
@@ -47,18 +45,10 @@ describe('histories that once failed', function () {
     }
   }
 
-  it('federation history 5924788 has only its known issue', () =>
+  it('federation history 5924788', () =>
     within(new World(5924788, { a: 3, b: 1 }), async (world) => {
       await world.open(EXCLUSIVE);
-      const stage = wholeStage(world);
-      const [home] = stage.sites;
-      const assertHasAllObjects = home.assertHasAllObjects.bind(home);
-      const hasDatabase = () => world.running(world.a).includes('db-0');
-      // The history's other checks run as usual, and this one runs once the database's restart back-off has passed.
-      home.assertHasAllObjects = () => assert.ok(!hasDatabase(), 'this history passes now: remove its exception');
-      await new History(stage, world.seed).run(6);
-      await world.until('the database runs', hasDatabase, 30_000);
-      assertHasAllObjects();
+      await new History(wholeStage(world), world.seed).run(6);
       world.assertNeverTwice();
     }));
 });

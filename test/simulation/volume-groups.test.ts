@@ -170,6 +170,49 @@ for (const level of [1, 2])
       await until('both are made', () => b.image.volume !== undefined && c.imageOf('wal').volume !== undefined);
     });
 
+    it('goes on by itself when a holder returns whose Node was deleted before a member had a copy', async () => {
+      world = Object.assign(new World(1), { level, lossy: [] });
+      world.found(3, 1, ['wal', 'data']);
+      [a, b] = world.machines as [VolumeMachine, VolumeMachine];
+      await world.clock.run(20_000);
+      a.switchOff(true);
+      const last = a.imageOf('wal').volume as Content;
+      bootWith(b, Object.assign(b.image, { others: new Map() }));
+      await world.api.patch(PERSISTENTVOLUMES, '', 'wal', 'merge', { metadata: { annotations: { [COPIES]: 'a' } } });
+      await world.clock.run(10_000);
+      await world.api.delete(NODES, '', 'a');
+      b.acquire('data');
+      await world.clock.run(30_000);
+      bootWith(a, a.image);
+      await until('the pod runs', () => world.writer === a);
+      assert.ok(includes(a.imageOf('wal').volume, last));
+    });
+
+    for (const change of ['merge', 'split']) {
+      it(`freezes no writer of two peers if answers are lost during a ${change}, and then the other peer`, async () => {
+        for (let lost = 1; lost <= 4; lost++) {
+          for (let more = 0; more <= 3; more++) {
+            await found(2);
+            const apart = [['data'], ['wal']];
+            if (change === 'merge') {
+              world.uses = apart;
+              await until('it is split', () => members() === 'wal');
+              await world.clock.run(15_000);
+            }
+            world.uses = change === 'merge' ? undefined : apart;
+            let writes = 0;
+            world.onTorn = () => {
+              writes++;
+              if (writes === lost) world.clock.timer(1_500, () => (a.isCutOff = writes > lost + more));
+              if (writes === lost || writes > lost + more) a.isCutOff = true;
+            };
+            await world.clock.run(40_000);
+            assert.deepEqual([world.problems, disturbances()], [[], [1, 0, 0]], `write ${lost}, and ${more} more`);
+          }
+        }
+      });
+    }
+
     it("fails over although a user has raised the term of a member's Lease", async () => {
       await found();
       await annotate('wal', {}, { leaseTransitions: 2 ** 31 - 1 });

@@ -466,7 +466,10 @@ export class HeldLease {
     const { name, lease } = group;
     if (!lease || (await writer.authorOf(name, lease)) !== 'self') return this.lose(lease);
     // A write that changed the group has taken effect late. The new group is adopted instead.
-    if (!isSameGroup(this.group, group)) return this.armGuard().then(() => this.close());
+    if (!isSameGroup(this.group, group)) {
+      if (!(await writer.isStillUnfenced(name, lease))) await this.armGuard();
+      return this.close();
+    }
     this.group = group;
     // The Lease may have been adopted from a cache that lacked this boot's last write, such as the first of a merge.
     this.lineage = laterOf(this.lineage, lineageOf(lease));

@@ -111,9 +111,14 @@ export class Holdings {
   async adopt(group: Group): Promise<HeldLease | undefined> {
     const { name, lease, volumes } = group;
     if (isSameGroup(this.held.get(name)?.group, group)) return this.held.get(name);
-    for (const volume of volumes) await this.held.get(volume)?.end();
-    if (!lease || (await this.writer.authorOf(name, lease)) !== 'self') return undefined;
-    return this.track(group, { isUnfenced: await this.writer.isStillUnfenced(name, lease) });
+    const isOwn = async () => lease !== undefined && (await this.writer.authorOf(name, lease)) === 'self';
+    const isUnfenced = async () => lease !== undefined && this.writer.isStillUnfenced(name, lease);
+    for (const volume of volumes) {
+      const held = this.held.get(volume);
+      // A deadline would freeze the writers of one of two peers if the other were lost before the next renewal.
+      await (held && (await isOwn()) && (await isUnfenced()) ? held.endUnfenced() : held?.end());
+    }
+    return (await isOwn()) ? this.track(group, { isUnfenced: await isUnfenced() }) : undefined;
   }
 
   track(group: Group, { isUnfenced = false, isTaken = false }): HeldLease {
