@@ -29,7 +29,6 @@ export interface CopyLogsDeps {
   readonly replays: Replays;
   readonly snapshots: () => Promise<Snapshots>;
   readonly snapshotsOf: (volume: string) => Promise<SnapshotNumber[]>;
-  readonly bytesOf: (volume: string) => Promise<number>;
   /** The room that a replay may take in the pool. */
   readonly roomBytes: () => Promise<number>;
 }
@@ -37,11 +36,8 @@ export interface CopyLogsDeps {
 interface Stored {
   readonly log: string;
   readonly directory: string;
-  readonly isTrusted: boolean;
 }
 
-/** Ends the name of a log that a worker has written. */
-const UNTRUSTED = '.worker';
 /** Of one volume. An earlier one stays until the next round has arrived. */
 const MAX_LOGS = 4;
 const ANSWER_MS = 10_000;
@@ -83,14 +79,14 @@ export class CopyLogs {
   }
 
   /** A volume has one writer, so its earlier logs are sealed. */
-  open(volume: string, terms: { log: string; host: string; source: string; isTrusted: boolean }): Promise<Endpoint> {
-    const { log, host, source, isTrusted } = terms;
+  open(volume: string, terms: { log: string; host: string; source: string }): Promise<Endpoint> {
+    const { log, host, source } = terms;
     return this.turns.take(volume, async () => {
       const earlier = await this.sealAll(volume);
       if (earlier.length >= MAX_LOGS || earlier.some((one) => one.log === log))
         throw new Refused('it has too many logs of the volume that wait for a round');
       if ((await this.deps.roomBytes()) < 2 * SEGMENT_BYTES) throw new Refused('its volume pool is nearly full');
-      const directory = join(this.directoryOf(volume), isTrusted ? log : log + UNTRUSTED);
+      const directory = join(this.directoryOf(volume), log);
       (await this.volumes()).add(volume);
       await mkdir(directory, { recursive: true, mode: 0o700 });
       for (const parent of ['..', '../..', '../../..']) await syncDirectory(join(directory, parent));
@@ -106,7 +102,7 @@ export class CopyLogs {
    * @param marked this log must prove that the two lack nothing.
    */
   replay(member: Member, marked?: string): Promise<string | undefined> {
-    const { bytesOf, clock, replays } = this.deps;
+    const { clock, replays } = this.deps;
     const { volume } = member;
     return this.turns.take(volume, async () => {
       const logs = await this.sealAll(volume);
@@ -115,14 +111,13 @@ export class CopyLogs {
       const base = await replays.baseOf(member);
       const [staged, uuid] = [this.staged.get(volume), Buffer.from(base.uuid).toString('hex')];
       if (staged?.uuid === uuid && marked === undefined) return staged.path;
-      for (const { log, directory, isTrusted } of logs.filter((one) => one.log === (marked ?? one.log))) {
+      for (const { log, directory } of logs.filter((one) => one.log === (marked ?? one.log))) {
         const reader = new LogReader(directory, log);
         const outline = await reader.outline();
         const span = (log === marked || cutOf(outline, base)) && spanAfter(outline, base);
         if (!span) continue;
         this.staged.delete(volume);
-        const limit = isTrusted ? undefined : await bytesOf(volume);
-        const path = await replays.replay('takeover', { volume, base }, { reader, span }, limit);
+        const path = await replays.replay('takeover', { volume, base }, { reader, span });
         this.staged.set(volume, { uuid, path, atMs: clock.monotonicMs() });
         return path;
       }
@@ -132,7 +127,7 @@ export class CopyLogs {
 
   /** Resolves with the first difference between the later snapshot and a replay up to its cut. */
   async audit(volume: string, log: string, from: SnapshotNumber, to: SnapshotNumber): Promise<string | undefined> {
-    const { bytesOf, replays } = this.deps;
+    const { replays } = this.deps;
     const found = (await this.stored(volume)).find((one) => one.log === log);
     if (!found) throw new Refused('it has no such log');
     return this.turns.take(`audit ${volume}`, async () => {
@@ -148,8 +143,7 @@ export class CopyLogs {
       const span = { from: start.position, to: end.position };
       return snapshots.whileKept(volume, [from, to], async ([basePath = '', expectedPath = '']) => {
         try {
-          const limit = found.isTrusted ? undefined : await bytesOf(volume);
-          const replayed = await replays.replay('audit', { volume, base }, { reader, span }, limit);
+          const replayed = await replays.replay('audit', { volume, base }, { reader, span });
           return await firstDifference({ base: basePath, replayed, expected: expectedPath });
         } finally {
           await replays.discard('audit', volume);
@@ -226,10 +220,9 @@ export class CopyLogs {
 
   private async stored(volume: string): Promise<Stored[]> {
     if (!(await this.volumes()).has(volume)) return [];
-    return (await readdir(this.directoryOf(volume)).catch(ifMissing([]))).map((name) => ({
-      log: name.split('.')[0] ?? '',
-      directory: join(this.directoryOf(volume), name),
-      isTrusted: !name.endsWith(UNTRUSTED),
+    return (await readdir(this.directoryOf(volume)).catch(ifMissing([]))).map((log) => ({
+      log,
+      directory: join(this.directoryOf(volume), log),
     }));
   }
 

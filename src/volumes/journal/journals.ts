@@ -27,7 +27,7 @@ import { warnClaim } from '../replicated/claim-events.js';
 import type { PoolReplicaDisk, ReplicaDisk } from '../replicated/replica-disk.js';
 import type { Replication } from '../replicated/replication.js';
 import { parseNumber } from '../replicated/snapshot-number.js';
-import { Refused, untrustedName } from '../replicated/transfer.js';
+import { Refused } from '../replicated/transfer.js';
 import { recordUse, usingDirectories, volumesInUse } from '../replicated/volume-users.js';
 import { roomForCopies } from '../subvolumes/receiver.js';
 import { VolumeError } from '../volume-error.js';
@@ -35,7 +35,7 @@ import { CopyLogs } from './copy-logs.js';
 import { Daemons } from './daemons.js';
 import type { DaemonSet } from './keeper.js';
 import { distrustPool, recover } from './recovery.js';
-import { Replays } from './replays.js';
+import { checkReplays, Replays } from './replays.js';
 
 export interface JournalsDeps {
   readonly clock: Clock;
@@ -81,10 +81,10 @@ export class Journals implements Service {
   ) {
     const { disk, pool } = deps;
     const snapshots = () => disk.snapshots();
-    this.replays = new Replays({ ...deps, snapshots });
+    this.replays = new Replays({ ...deps, snapshots, bytesOf: this.bytesOf });
     const onDeath = (volume: string) => void this.orphaned.add(volume);
     this.daemons = new Daemons({ ...deps, onDeath, pid: process.pid }, join(dataDir, 'volumes', 'journals'));
-    const parts = { ...deps, snapshots, replays: this.replays, bytesOf: this.bytesOf };
+    const parts = { ...deps, snapshots, replays: this.replays };
     const roomBytes = async () => roomForCopies(await pool.space());
     this.logs = new CopyLogs(
       { ...parts, roomBytes, snapshotsOf: (volume) => disk.list(volume) },
@@ -225,7 +225,8 @@ export class Journals implements Service {
       if (caller.worker && caller.worker.name !== writer)
         throw new Refused('only the holder of a volume sends its log');
       if (host === undefined) throw new Refused('it has no address in the pod network');
-      return this.logs.open(volume, { log, host, source, isTrusted: untrustedName(caller) === undefined });
+      await checkReplays(this.deps.command, this.deps.pool.mount);
+      return this.logs.open(volume, { log, host, source });
     },
     'journals.audit': async ({ volume, log, ...numbers }) => {
       const [from, to] = [parseNumber(numbers.from), parseNumber(numbers.to)];
@@ -294,6 +295,7 @@ export class Journals implements Service {
       (await mountedVolumes(pool.mount, 'subvolumes')).includes(volume);
     if (refusal !== undefined || !this.hasPlaceForCopy() || (await isDirect())) return false;
     try {
+      await checkReplays(this.deps.command, pool.mount);
       await this.daemons.start(volume, { subvolume, source: journalSource(pool.mount, volume), bootId: instance.id });
       return true;
     } catch (error) {

@@ -109,8 +109,8 @@ export class Side {
     const snapshots = () => Promise.resolve(this.snapshots);
     this.trash = new Trash({ clock, log, disk: new PoolTrashDisk(command, pool) });
     this.disk = new PoolReplicaDisk({ command, log, pool, trash: this.trash, snapshots });
-    this.replays = new Replays({ clock, random, snapshots });
-    const sizes = { bytesOf: () => Promise.resolve(volumeBytes), roomBytes: () => Promise.resolve(Infinity) };
+    this.replays = new Replays({ clock, random, snapshots, bytesOf: () => Promise.resolve(volumeBytes) });
+    const sizes = { roomBytes: () => Promise.resolve(Infinity) };
     const parts = { clock, replays: this.replays, snapshots, snapshotsOf: (one: string) => this.disk.list(one) };
     this.logs = new CopyLogs({ ...parts, ...sizes }, this.logsRoot);
   }
@@ -222,12 +222,9 @@ export class Pair {
   }
 
   /** Begins a log, and resolves when a Lease could mark it. */
-  async attach(
-    variant: JournalVariant,
-    { hasCable = false, isTrusted = true, source = '127.0.0.1', host = '127.0.0.1' } = {},
-  ) {
+  async attach(variant: JournalVariant, { hasCable = false, source = '127.0.0.1', host = '127.0.0.1' } = {}) {
     const log = (this.log = safeSuffix(random, 16));
-    const endpoint = await this.copy.logs.open(VOLUME, { log, host, source, isTrusted });
+    const endpoint = await this.copy.logs.open(VOLUME, { log, host, source });
     this.cable?.close();
     this.cable = hasCable ? new Cable(endpoint.port) : undefined;
     const port = (await this.cable?.listen()) ?? endpoint.port;

@@ -9,11 +9,14 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import { promisify } from 'node:util';
+import { systemCommand } from '../../../src/platform/host/command.js';
 import { firstDifference } from '../../../src/volumes/journal/audit.js';
 import { STALL_MS } from '../../../src/volumes/journal/daemon/link.js';
+import { COMMAND, FIELD, writeCommand } from '../../../src/volumes/journal/log/commands.js';
 import { LogReader, spanAfter } from '../../../src/volumes/journal/log/log-reader.js';
 import { SEGMENT_BYTES } from '../../../src/volumes/journal/log/log-writer.js';
 import { TLS_OPTIONS } from '../../../src/volumes/journal/log/wire.js';
+import { checkReplays } from '../../../src/volumes/journal/replays.js';
 import { newestOf } from '../../../src/volumes/replicated/snapshot-number.js';
 import { eventually } from '../../support/eventually.js';
 import { canJournal, MIB, Pair, python, run, VOLUME, WORK } from './journal-pair.js';
@@ -213,7 +216,7 @@ const tree = async (path: string, ...times: 'times'[]) => (await python(WORK, 'l
     await writeFile(direct('known'), 'old');
     await link(direct('known'), direct('hidden/deep/other'));
     await pair.writer.serve();
-    await pair.attach('safe', { isTrusted: false });
+    await pair.attach('safe');
     await using file = await open(at('known'), 'r+');
     await rm(at('known'));
     await file.write('new', 0);
@@ -283,8 +286,22 @@ except OSError as error: print(error.errno)`;
     await assertReplayIsNextSnapshot();
   });
 
+  it('writes nothing through a link when a log does not match its snapshot', async () => {
+    await checkReplays(systemCommand, pair.copy.pool.mount);
+    const outside = join(pair.directory, 'outside');
+    await mkdir(outside);
+    await symlink(outside, at('link'));
+    const { replays } = pair.copy;
+    const base = await replays.baseOf({ volume: VOLUME, number: await pair.round() });
+    const body = Buffer.alloc(100);
+    const end = writeCommand(body, 0, COMMAND.mkfile, [FIELD.path, 'link/file', FIELD.ino, 0]);
+    const log = { reader: { bodies: () => [body.subarray(0, end)] }, span: {} };
+    await assert.rejects(replays.replay('audit', { volume: VOLUME, base }, log as never), /symbolic links/);
+    assert.deepEqual(await readdir(outside), []);
+  });
+
   it('takes a log only with its key, and only from its writer’s address', async () => {
-    const terms = { log: 'log', host: '127.0.0.1', source: '127.0.0.2', isTrusted: true };
+    const terms = { log: 'log', host: '127.0.0.1', source: '127.0.0.2' };
     const { host, port } = await pair.copy.logs.open(VOLUME, terms);
     for (const localAddress of ['127.0.0.2', '127.0.0.3']) {
       const pskCallback = () => ({ psk: randomBytes(32), identity: 'guess' });
