@@ -16,6 +16,7 @@ import { copyStateOf, ownerLeaseOf } from '../storage/current-copies.js';
 import { claimSourceOf, MAX_LOSS_ANNOTATION, maxLossSecondsOf } from '../storage/max-loss.js';
 import type { Stored } from '../object.js';
 import type { PersistentVolume } from '../types/core-v1.js';
+import { COPIES_LABEL, takesVolumeCopies } from '../workers/nodes.js';
 import { oneLine, someOf } from './text.js';
 import { CLUSTER, MINUTE_MS, problem, subjectOf, type Problem, type World } from './problem.js';
 
@@ -48,6 +49,9 @@ function slowCopyProblem(volume: Stored<PersistentVolume>, seconds: number, mess
 export function copyProblems({ list, missing }: World): Problem[] {
   const nodes = list(NODES);
   const onlyMachine = nodes.length === 1 && missing.every(({ witness }) => witness) ? nodes[0] : undefined;
+  const workerHint = nodes.every(takesVolumeCopies)
+    ? ''
+    : ` A worker takes copies only with the label ${COPIES_LABEL}=true.`;
   const leases = new Map(list(LEASES, 'kube-system').map((lease) => [lease.metadata.name, lease]));
   const ready = new Set(nodes.flatMap((node) => (isReady(node) ? [node.metadata.name] : [])));
   const claims = claimSourceOf(list(PERSISTENTVOLUMECLAIMS));
@@ -78,7 +82,7 @@ export function copyProblems({ list, missing }: World): Problem[] {
       about: { kind: 'PersistentVolumeClaim', namespace, name },
       summary: 'has no current copy',
       cause: `Only node ${state.writer} has its newest data.${outdated}`,
-      remedy: 'Bring the other machines back, or add one that has room for the volume.',
+      remedy: `Bring the other machines back, or add one that has room for the volume.${workerHint}`,
       ...(isLost && {
         cause: `Node ${state.writer} had its only copy, and is not in the cluster any more.`,
         remedy: `Restore the claim with \`skein backup restore ${namespace}/${name} --replace\`, or delete it.`,
