@@ -3,6 +3,7 @@
  * before anything is touched, and frozen.
  */
 import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { hasJoined } from '../security/ca/has-identity.js';
 import { readTextFile } from '../base/text.js';
 import { parseYaml } from '../base/yaml.js';
@@ -25,6 +26,7 @@ export function loadConfig(
   flags: Readonly<Record<string, unknown>>,
   environment: Readonly<Record<string, string | undefined>>,
   file: string | undefined,
+  isRoot = process.getuid?.() === 0,
 ): AgentConfig {
   const fromEnvironment = Object.fromEntries(
     Object.keys(agentConfigSchema.shape)
@@ -47,7 +49,9 @@ export function loadConfig(
     });
     throw new ConfigError(`invalid configuration: ${problems.join('; ')}`);
   }
-  return Object.freeze(parsed.data);
+  // The machine's kubelet directory is root's. An agent that may not look into it could finish the teardown of no pod.
+  const own = isRoot || 'kubeletDir' in merged ? {} : { kubeletDir: resolve(parsed.data.dataDir, 'kubelet') };
+  return Object.freeze({ ...parsed.data, ...own });
 }
 
 /** A token in a file is not seen in `ps`. */

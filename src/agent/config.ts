@@ -291,7 +291,7 @@ export const agentConfigSchema = z.strictObject({
     .regex(/^\/[^:,]+$/, 'must be an absolute path')
     .default('/var/lib/kubelet')
     .describe(
-      'The kubelet directory in which CSI drivers, device plugins and DRA drivers register; it must match their manifests',
+      'The kubelet directory in which CSI drivers, device plugins and DRA drivers register; it must match their manifests. Without root, the default is kubelet in the data directory',
     ),
   corsAllowedOrigins: origins
     .default([])

@@ -17,6 +17,14 @@ describe('the configuration file', () => {
     return { name, address, mdns };
   };
 
+  it("gives an agent without root a kubelet directory of its own, unless it names the machine's", () => {
+    const directory = (flags: object, isRoot: boolean) =>
+      loadConfig({ dataDir: '/home/ann/h1', ...flags }, {}, undefined, isRoot).kubeletDir;
+    assert.equal(directory({}, false), '/home/ann/h1/kubelet');
+    assert.equal(directory({}, true), '/var/lib/kubelet');
+    assert.equal(directory({ kubeletDir: '/var/lib/kubelet' }, false), '/var/lib/kubelet');
+  });
+
   it('is read as editors save it', () => {
     const forms = [
       Buffer.from(TEXT),

@@ -10,8 +10,8 @@
  *
  * As root, a container has a mount namespace with an overlay over the machine's root and its volumes at their paths.
  * Without root there is no such thing: volumes are NOT mounted, `user` is not applied, and the program runs in a
- * private empty directory unless `workingDir` is given. In neither case are limits, capabilities, terminals, standard
- * input by attach, or host name applied: use the docker runtime for these.
+ * private empty directory unless `workingDir` is given. In neither case are limits, capabilities, a terminal or
+ * standard input by attach, or host name applied: use the docker runtime for these.
  */
 import { createHash } from 'node:crypto';
 import { watch, type FSWatcher } from 'node:fs';
@@ -276,10 +276,9 @@ export class ProcessRuntime implements Runtime {
       `--root=/proc/${state.pid}/root`,
       `--wd=/proc/${state.pid}/root${cwd}`,
     ];
-    const [program = '', ...rest] = this.hasPrivateRoot(config)
-      ? [...enter, '--', ...options.command]
-      : options.command;
-    return runBeside(program, rest, options, {
+    const words = this.hasPrivateRoot(config) ? [...enter, '--', ...options.command] : options.command;
+    return runBeside(words, options, {
+      clock: this.deps.clock,
       env: await this.environment(config),
       cwd: this.hasPrivateRoot(config) ? '/' : this.workingDirectory(id, config),
     });
