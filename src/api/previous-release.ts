@@ -9,7 +9,8 @@ import { INSTANCE, LEAST_SNAPSHOT, MAX_GROUP, MEMBERS, QUIET, RECORD, UNFENCED }
 import type { Lease } from './types/coordination-v1.js';
 import { annotatedList, COPIED_VOLUMES } from './skein/docker-annotations.js';
 import { wordsSecretOf } from './skein/hidden-words.js';
-import type { Container, PodTemplateSpec } from './types/core-v1.js';
+import { KUBELET_LABEL } from './skein/node-kinds.js';
+import type { Container, Node, PodTemplateSpec } from './types/core-v1.js';
 
 /** The oldest release that may run beside this one, and the highest level that it knows. */
 export const PREVIOUS_RELEASE = '0.5.0';
@@ -73,6 +74,18 @@ export const JOINER_CLAIMS = { kubernetes: SERVED_MINOR, knowsWorkers: true } as
 export function registeredMinorOf(version: unknown): number | undefined {
   const [, minor] = (typeof version === 'string' && /^v1\.(\d{1,3})\./.exec(version)) || [];
   return minor === undefined ? undefined : Number(minor);
+}
+
+// Drains.
+
+/** A peer of 0.5.0 in one of the elected roles would neither carry a drain out, nor end it at an uncordon. */
+export function drainRefusal(nodes: readonly Node[]): string | undefined {
+  const old = nodes.find(
+    ({ metadata, status }) =>
+      metadata.labels?.[KUBELET_LABEL] === undefined && awaitsUpgrade(releaseOf(status?.nodeInfo?.kubeletVersion)),
+  );
+  const advice = 'finish the upgrade, or use `kubectl drain`';
+  return old && `skein drains no node while peer ${old.metadata.name} runs ${PREVIOUS_RELEASE}: ${advice}`;
 }
 
 // Compose and Git

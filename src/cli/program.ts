@@ -121,6 +121,8 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
       summary: 'Upgrade all peers and workers, with automatic rollback',
       load: () => import('./commands/upgrade.js'),
     },
+    { name: 'drain', summary: 'Move the pods off a node', load: () => import('./commands/drain.js') },
+    { name: 'uncordon', summary: 'Let a node take pods again', load: () => import('./commands/uncordon.js') },
     { name: 'reboot', summary: 'Drain and reboot machines, one at a time', load: () => import('./commands/reboot.js') },
     {
       name: 'alerts',

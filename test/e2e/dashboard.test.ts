@@ -332,19 +332,44 @@ describe('the dashboard', function () {
     await view('Nodes');
     await row(/^h3.*of/).waitFor();
     await row(/^h3/).getByRole('link').click();
-    await button('Drain').click();
-    await confirm('Drain');
-    await page
-      .getByText(/Draining h3, 1 left\. guarded: .*disruption budget/)
-      .first()
-      .waitFor({ timeout: 30_000 });
+    const says = (tab: Page, text: string | RegExp) =>
+      tab.getByRole('region', { name: 'Drain' }).getByText(text).waitFor({ timeout: 60_000 });
+    const BUDGET = /eviction of pod default\/guarded \(The disruption budget guarded/;
+    const drainByForce = async () => {
+      await button('Drain').click();
+      await confirm('Drain');
+      await says(page, /pod default\/guarded has no controller/);
+      await button('Force the drain').click();
+      await page.getByRole('dialog').getByText('they are deleted for good: default/guarded').waitFor();
+      await confirm('Drain');
+    };
+    await drainByForce();
+    await says(page, BUDGET);
+    await assertAccessible(page, 'a drain');
+    await page.reload();
+    await says(page, BUDGET);
+
+    const { page: other } = await browser.page();
+    await other.goto((await cli('ui', '--no-open')).trim());
+    await other.getByRole('navigation').getByRole('link', { name: 'Nodes' }).click();
+    await other
+      .getByRole('row', { name: /^h3.*Draining/ })
+      .getByRole('link')
+      .click();
+    await says(other, BUDGET);
+    await other.getByRole('button', { name: 'Cancel the drain' }).click();
+    await page.getByRole('main').getByText('Cordoned', { exact: true }).waitFor();
+    await other.close();
+
+    await drainByForce();
+    await says(page, BUDGET);
     await button('Uncordon').click();
-    await page.getByText('the drain has ended, because h3 takes pods again').waitFor();
+    await button('Cordon').click();
+    await button('Uncordon').waitFor();
     await cluster.kubectlMust(1, ['delete', 'pdb', 'guarded']);
-    await button('Drain').click();
-    await page.getByRole('dialog').getByText('No controller will recreate these: guarded').waitFor();
-    await confirm('Drain');
-    await page.getByText('h3 is drained').waitFor({ timeout: 30_000 });
+    // This waits for the pod to be named again, which shows that the drain before has not evicted it.
+    await drainByForce();
+    await says(page, 'h3 is drained');
     assert.equal(await cluster.kubectlMust(1, ['get', 'pods', '--field-selector=spec.nodeName=h3', '-o', 'name']), '');
     await assertAccessible(page, 'a node');
     await button('Uncordon').click();

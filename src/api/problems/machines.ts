@@ -1,6 +1,7 @@
 /** The problems of nodes and witnesses, and the loss of the majority. Pure. */
 import { FAULTS_UNKNOWN_TO_PREVIOUS } from '../previous-release.js';
 import { NODES } from '../resource.js';
+import { drainOf } from '../skein/drains.js';
 import { isUpstreamKubelet } from '../skein/node-kinds.js';
 import { isWorkerNode } from '../workers/nodes.js';
 import { REBOOT_BLOCKED } from '../skein/reboots.js';
@@ -139,7 +140,9 @@ function cordon(node: Stored<Node>): Problem[] {
       about,
       severity: 'warning',
       summary: 'takes no new pods',
-      cause: 'Somebody cordoned it.',
+      cause: drainOf(node)
+        ? `Somebody drains it: see \`skein drain --status ${about.name}\`.`
+        : 'Somebody cordoned it.',
       remedy: `Uncordon it when the work there is done: \`kubectl uncordon ${about.name}\`.`,
       dependsOn: [[about.name]],
     }),

@@ -31,7 +31,7 @@ const PHASES = ['starting', 'draining', 'ready', 'abandoned'] as const;
  * | phase | a ReplicaSet with one pod too many |
  * |---|---|
  * | `starting` | keeps both pods |
- * | `draining` | keeps both pods; the move belongs to `skein reboot`, which evicts the replaced pod |
+ * | `draining` | keeps both pods; the move belongs to a drain, which evicts the replaced pod |
  * | `ready` | deletes the replaced pod |
  * | `abandoned` | deletes the new pod |
  */

@@ -30,7 +30,7 @@ import { PARAMETERS_LENGTH } from '../../client/node-calls/wire.js';
 import type { connect } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText } from '../failure.js';
-import { hasEnded } from '../leaving/drain.js';
+import { hasEnded } from '../../api/skein/drains.js';
 import { standIn } from '../moved-volumes.js';
 import { printable } from '../printers/printable.js';
 

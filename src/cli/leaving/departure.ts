@@ -16,7 +16,8 @@ import { isTrashRecord, TRASH_PATH } from '../../api/storage/trash.js';
 import type { PersistentVolume } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
 import type { HttpClient } from '../../client/http-client.js';
-import { hasEnded, podsOn, unlessGone } from './drain.js';
+import { hasEnded, UNCORDON } from '../../api/skein/drains.js';
+import { podsOn, unlessGone } from './drain.js';
 import { readStoredVolumes } from './stored-volumes.js';
 import type { ClusterStatus } from '../commands/status.js';
 import { connect } from '../connection.js';
@@ -165,7 +166,7 @@ export async function cordon(client: Client, { nodes }: ClusterVolumes, node: st
 
 /** A failure here is only a warning, so that it hides no earlier error. */
 export async function uncordon(client: Client, node: string, { stderr }: CliContext): Promise<void> {
-  await client.patch(NODES, '', node, 'merge', { spec: { unschedulable: null } }).catch((error: unknown) => {
+  await client.patch(NODES, '', node, 'merge', UNCORDON).catch((error: unknown) => {
     if (!isNotFound(error)) stderr.write(`Warning: node ${node} stays cordoned: ${systemText(error)}\n`);
   });
 }

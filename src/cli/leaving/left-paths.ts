@@ -3,7 +3,7 @@ import { holdsData, hostPathsOf, isWithin } from '../../api/backups/host-paths.j
 import { hostPathOf, writtenVolumes } from '../../api/backups/workloads.js';
 import type { Stored } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
-import { belongsToNode, hasEnded } from './drain.js';
+import { belongsToNode, hasEnded } from '../../api/skein/drains.js';
 
 /** Returns a sentence for each path that these pods of the leaving machine write to. */
 export function leftPaths(pods: readonly Stored<Pod>[]): string[] {

@@ -2,8 +2,11 @@
  * `skein peer remove`: moves a machine's volumes and pods away, ends its membership, deletes its Node, and waits for
  * new copies of its volumes. Each step goes by the state of the cluster, so a repeated command does what is left.
  */
+import { isNotFound } from '../../api/errors.js';
 import { controllerOf, keyOf } from '../../api/object.js';
+import { isReady } from '../../api/readiness.js';
 import { NODES, PODS } from '../../api/resource.js';
+import { belongsToNode, CANCEL_DRAIN, drainOf, hasEnded, isInTheWay } from '../../api/skein/drains.js';
 import type { Client } from '../../client/client.js';
 import type { ClusterStatus } from '../commands/status.js';
 import type { CliContext } from '../context.js';
@@ -11,7 +14,7 @@ import { CliError, systemText } from '../failure.js';
 import { printable } from '../printers/printable.js';
 import { cordon, obstacleOf, readCluster, timeoutOf, uncordon } from './departure.js';
 import type { Departure, LeavingFlags } from './departure.js';
-import { belongsToNode, drain, hasEnded, podsOn, unlessGone } from './drain.js';
+import { askForDrain, podsOn, sayingOnInterrupt, unlessGone } from './drain.js';
 import { leftPaths } from './left-paths.js';
 import type { ClusterVolumes } from './plan.js';
 import { machineOf, remainsOf, volumesOn } from './remains.js';
@@ -32,6 +35,8 @@ export interface RemovalDeps {
 
 /** Longer than an election. */
 const DELETION_MS = 60_000;
+/** A drain can delay a pod for this long, but not even a disruption budget can keep one on a machine that leaves. */
+const DRAIN_PATIENCE_MS = 2 * 60_000;
 
 /** @param target the name of a node, or a peer id. */
 export async function removeMachine(
@@ -58,6 +63,7 @@ export async function removeMachine(
     departure.announce();
     for (const text of leftPaths(await podsOn(client, node))) context.stderr.write(`Warning: ${printable(text)}\n`);
     let cordoned = await departure.moveVolumes();
+    const hadDrain = drainOf(before.nodes.find(({ metadata }) => metadata.name === node)) !== undefined;
     try {
       if (!flags.force && obstacleOf(before, node, status, flags) === undefined) {
         cordoned ??= await cordon(client, before, node);
@@ -69,6 +75,7 @@ export async function removeMachine(
       if (isMember) await deps.revoke();
     } catch (error) {
       if (cordoned !== undefined) await uncordon(client, cordoned, context);
+      else if (!hadDrain) await cancelDrain(client, node, context);
       throw error;
     }
   }
@@ -80,6 +87,39 @@ export async function removeMachine(
     const advice = `To finish the removal, run \`skein peer remove ${node}\` on a peer that stays`;
     throw new CliError(`${systemText(error)}\n${advice}`, 1, { cause: error });
   }
+}
+
+/** Pods that come later have bypassed the cordon, and so would their successors. */
+async function drain(client: Client, node: string, timeoutMs: number, context: CliContext): Promise<void> {
+  const { clock } = context;
+  const uids = new Set((await podsOn(client, node)).filter(isInTheWay).map(({ metadata }) => metadata.uid));
+  if (uids.size === 0) return;
+  await askForDrain(client, node, true);
+  using _ = sayingOnInterrupt(node, context);
+  const patientUntilMs = clock.monotonicMs() + Math.min(DRAIN_PATIENCE_MS, timeoutMs / 2);
+  const left = await waitFor(context, timeoutMs, async () => {
+    const machine = await client.get(NODES, '', node);
+    // A machine that has failed meanwhile stops no pod.
+    if (!isReady(machine)) return [];
+    const progress = drainOf(machine);
+    if (!progress) throw new CliError(`the machine was not removed, because the drain of node ${node} was cancelled`);
+    const pods = (await podsOn(client, node)).filter((pod) => uids.has(pod.metadata.uid) && isInTheWay(pod));
+    const isLate = clock.monotonicMs() >= patientUntilMs;
+    for (const { metadata } of isLate ? pods.filter((pod) => !pod.metadata.deletionTimestamp) : [])
+      await client
+        .delete(PODS, metadata.namespace, metadata.name, { preconditions: { uid: metadata.uid } })
+        .catch(unlessGone);
+    const isExplained = pods.length > 0 && progress.reason === 'Draining' && !isLate;
+    return isExplained ? progress.lines : pods.map((pod) => `pod ${keyOf(pod)} to stop`);
+  });
+  if (left !== undefined) context.stderr.write(`Warning: the removal does not wait any longer for ${left}\n`);
+}
+
+/** A failure here is only a warning, so that it hides no earlier error. */
+async function cancelDrain(client: Client, node: string, { stderr }: CliContext): Promise<void> {
+  await client.patch(NODES, '', node, 'merge', CANCEL_DRAIN).catch((error: unknown) => {
+    if (!isNotFound(error)) stderr.write(`Warning: the drain of node ${node} goes on: ${systemText(error)}\n`);
+  });
 }
 
 function warnOfBarePods({ pods = [] }: ClusterVolumes, { stderr }: CliContext): void {

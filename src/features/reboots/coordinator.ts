@@ -5,46 +5,51 @@
  * Each pass asks the machine first, then confirms the majority, and only then reads the round. The machine accepts the
  * command only shortly after its answer, so a coordinator that was cut off or frozen cannot reboot it later.
  */
-import { ApiError, isConflict, isNotFound } from '../../api/errors.js';
-import { keyOf, type Stored } from '../../api/object.js';
+import { isConflict } from '../../api/errors.js';
+import type { Stored } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
-import { NODES, PODS } from '../../api/resource.js';
+import { NODES } from '../../api/resource.js';
 import { REBOOT_BLOCKED } from '../../api/skein/reboots.js';
-import type { Node, Pod } from '../../api/types/core-v1.js';
+import type { Node } from '../../api/types/core-v1.js';
 import { errorText } from '../../base/log.js';
 import { uuid } from '../../base/random.js';
 import { sameJson } from '../../base/same-json.js';
 import type { ReconcileResult } from '../../client/controller.js';
 import { nodeReference } from '../../client/event-recorder.js';
-import { REPLICA_SET_IDENTITY } from '../../client/identity.js';
 import type { SharedDeps } from '../../control/controllers/deps.js';
 import { MAJORITY_RETRY_MS } from '../../control/controllers/majority.js';
 import { nameOf, readClusterState, type ClusterState } from './cluster-state.js';
 import { conditionPatch } from './condition-patch.js';
-import type { Drain } from './drain.js';
+import { Drainer, type DrainerDeps } from './drainer.js';
 import { failurePatch, marksPatch, unblockingPatch } from './node-marks.js';
 import { isActive, readRound, type Round } from './record.js';
 import { automaticPause, isDue } from './required.js';
-import { askMachine, swapRound, type RoundDeps } from './round-store.js';
-import { beginRound, LIMITS_MS, named, obstaclesOf, step, type MachineState } from './round.js';
+import { askMachine, swapRound } from './round-store.js';
+import { beginRound, named, obstaclesOf, step, type MachineState } from './round.js';
 import { checkDrain } from './drain-check.js';
-import { abandonedSurgePods, surgePodFor } from './surge-pods.js';
 
-export type CoordinatorDeps = RoundDeps & Pick<SharedDeps, 'client' | 'log' | 'majority' | 'events'>;
+export type CoordinatorDeps = DrainerDeps & Pick<SharedDeps, 'events'>;
 
 /** The interval between passes while a round is in progress, and while a machine waits in its window. */
 const ACTIVE_MS = 1_000;
 const DUE_MS = 10_000;
-/** A surge pod's mark outlasts the drain, so that the coordinator decides which pod goes. */
-const SURGE_POD_MS = LIMITS_MS.draining + 60_000;
 
 export class Coordinator {
-  private refusals = new Map<string, string>();
+  private readonly drainer: Drainer;
   private watched = { what: '', sinceMs: 0 };
 
-  constructor(private readonly deps: CoordinatorDeps) {}
+  constructor(private readonly deps: CoordinatorDeps) {
+    this.drainer = new Drainer(deps);
+  }
 
+  /** The drains of Nodes and that of the round take turns, so that each plans with the evictions of the others. */
   async reconcile(signal: AbortSignal): Promise<ReconcileResult> {
+    const drainsMs = await this.drainer.reconcile(signal);
+    const result = await this.reconcileRound(signal);
+    return drainsMs === undefined ? result : { requeueAfterMs: Math.min(drainsMs, result?.requeueAfterMs ?? Infinity) };
+  }
+
+  private async reconcileRound(signal: AbortSignal): Promise<ReconcileResult> {
     const { replica, majority } = this.deps;
     const before = readRound(replica);
     const asked = isActive(before) ? before.queue[0]?.node : undefined;
@@ -59,7 +64,7 @@ export class Coordinator {
     if (!sameJson(round, before)) return { requeueAfterMs: 0 };
     const cluster = readClusterState(this.deps);
     const isMarked = await this.markNodes(round, cluster);
-    await this.abandonSurgePods(round, cluster);
+    await this.drainer.tidy(cluster, round?.phase === 'draining' ? round.queue[0]?.node : undefined);
     if (isActive(round)) await this.advance(round, cluster, machine);
     else if (isMarked) return this.startIfDue(round, cluster);
     return { requeueAfterMs: ACTIVE_MS };
@@ -93,10 +98,10 @@ export class Coordinator {
     const what = `${round.id} ${target.node} ${round.phase} ${round.isCancelled === true}`;
     if (this.watched.what !== what) this.watched = { what, sinceMs: clock.monotonicMs() };
     const watchedMs = clock.monotonicMs() - this.watched.sinceMs;
-    const next = step(round, { cluster, machine, watchedMs, refusals: this.refusals });
+    const next = step(round, { cluster, machine, watchedMs, refusals: this.drainer.refusalsOn(target.node) });
     if (!sameJson(next.round, round)) await swapRound(this.deps, round, next.round);
     if (next.round.phase !== round.phase) this.report(target.node, next.round);
-    await this.drain(round, next.drain);
+    if (next.drain) await this.drainer.carryOut(target.node, next.drain, round.id);
     if (!next.reboot || !machine) return;
     // The next pass learns from the machine whether the command has arrived.
     await calls
@@ -104,42 +109,6 @@ export class Coordinator {
       .catch((error: unknown) =>
         log.warn('a reboot was not confirmed', { node: target.node, error: errorText(error) }),
       );
-  }
-
-  private async drain({ id, sinceMs }: Round, drain: Drain | undefined): Promise<void> {
-    const { client } = this.deps;
-    const refusals = new Map<string, string>();
-    const noteRefusal = (pod: Stored<Pod>) => (error: unknown) => {
-      if (!(error instanceof ApiError)) throw error;
-      if (isNotFound(error) || isConflict(error)) return;
-      const reason = error.toStatus().details?.causes?.[0]?.message ?? error.message;
-      refusals.set(pod.metadata.uid, reason.slice(0, 300));
-    };
-    const creator = client.actingAs?.(REPLICA_SET_IDENTITY) ?? client;
-    for (const { pod, replicaSet } of drain?.duplicate ?? [])
-      await creator.create(PODS, surgePodFor(pod, replicaSet, id, sinceMs + SURGE_POD_MS)).catch(noteRefusal(pod));
-    for (const pod of drain?.evict ?? []) {
-      const { namespace, name, uid } = pod.metadata;
-      const eviction = {
-        apiVersion: 'policy/v1',
-        kind: 'Eviction',
-        metadata: { namespace, name },
-        deleteOptions: { preconditions: { uid } },
-      };
-      await client.createSubresource(PODS, namespace, name, 'eviction', eviction).catch(noteRefusal(pod));
-    }
-    this.refusals = refusals;
-  }
-
-  /** The mark expires by itself if this fails. */
-  private async abandonSurgePods(round: Round | undefined, cluster: ClusterState): Promise<void> {
-    const { client, log } = this.deps;
-    const drained = round?.phase === 'draining' ? round.queue[0]?.node : undefined;
-    for (const { pod, patch } of abandonedSurgePods(cluster, drained)) {
-      await client
-        .patch(PODS, pod.metadata.namespace, nameOf(pod), 'merge', patch)
-        .catch((error: unknown) => log.debug('a spare pod stays', { pod: keyOf(pod), error: errorText(error) }));
-    }
   }
 
   private report(node: string, { phase, failures }: Round): void {

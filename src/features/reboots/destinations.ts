@@ -1,4 +1,4 @@
-/** Decides which pods of a node can run elsewhere during its reboot, and which of the others mean downtime. Pure. */
+/** Decides which pods of a node can run elsewhere, and which of the others mean downtime in a reboot. Pure. */
 import { keyOf } from '../../api/object.js';
 import { canMove, isReplaceable } from '../../api/placement/move.js';
 import { toleratesCordon } from '../../api/placement/taints.js';

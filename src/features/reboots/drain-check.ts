@@ -2,8 +2,8 @@
 import { inMaintenance, isMarkedByWorker, maintenanceOf } from '../../api/skein/maintenance.js';
 import { isReady } from '../../api/readiness.js';
 import { nodesOfVolume } from '../../api/storage/claims.js';
-import { copyStateOf } from '../../api/storage/current-copies.js';
-import type { Pod } from '../../api/types/core-v1.js';
+import { copyStateOf, type CopyState } from '../../api/storage/current-copies.js';
+import type { PersistentVolume, Pod } from '../../api/types/core-v1.js';
 import { takesVolumeCopies } from '../../api/workers/nodes.js';
 import { majoritySize } from '../../base/majority.js';
 import { nameOf, nodeNamed, type ClusterState } from './cluster-state.js';
@@ -20,6 +20,10 @@ export interface DrainCheck {
   readonly heldClaims: ReadonlySet<string>;
   /** The pods of the node that their controllers would replace on another node. */
   readonly movable: ReadonlySet<Pod>;
+  /** The claims that keep their pods on the node, and whether a copy on another node would release them. */
+  readonly boundClaims: ReadonlyMap<string, 'NoCopyYet' | 'NeverCopied'>;
+  /** What the cluster lacks while the machine is off, although its pods have left, as sentences. */
+  readonly indispensable: readonly string[];
 }
 
 function majorityWithout({ peers }: ClusterState, node: string): Pick<DrainCheck, 'blockers' | 'downtime'> {
@@ -45,22 +49,36 @@ function claimsInUse(cluster: ClusterState): ReadonlySet<string> {
   return used;
 }
 
+/** @param state as seen without the node. While a volume is written, its copies lack the last seconds. */
+const isOnlyCopy = (state: CopyState, node: string, ready: ReadonlySet<string>) =>
+  state.writer === node
+    ? state.current.length === 0 || state.isHeld
+    : state.current.length === 0 && !(ready.has(state.writer) && state.isWriterSound);
+
+const describeVolume = (volume: PersistentVolume) =>
+  volume.status?.phase !== 'Released' && volume.spec?.claimRef
+    ? `claim ${claimOf(volume)}`
+    : `volume ${volume.metadata.name}`;
+
 function volumesWithout(cluster: ClusterState, node: string) {
   const others = cluster.nodes.filter((one) => nameOf(one) !== node);
   const ready = new Set(others.filter(isReady).map(nameOf));
   const isOpen = (name: string) => nodeNamed(cluster, name)?.spec?.unschedulable !== true;
   const used = claimsInUse(cluster);
   const [copies, downtime]: [string[], string[]] = [[], []];
-  const boundClaims = new Set<string>();
+  const boundClaims = new Map<string, 'NoCopyYet' | 'NeverCopied'>();
+  const soleCopies: string[] = [];
   const heldClaims = new Set<string>();
   for (const { volume, lease } of cluster.volumes) {
     const claim = claimOf(volume);
     const homes = nodesOfVolume(volume);
     const state = copyStateOf(volume, lease, (name) => ready.has(name));
     if (!homes.includes(node) && state?.writer !== node) continue;
+    const isSole = state ? isOnlyCopy(state, node, ready) : homes.length === 1 && !volume.metadata.deletionTimestamp;
+    if (isSole) soleCopies.push(`${node} holds the only current copy of ${describeVolume(volume)}`);
     if (!state?.isReplicated || (homes.length === 1 && !others.some(takesVolumeCopies))) {
       if (homes.length > 1) continue;
-      boundClaims.add(claim);
+      boundClaims.set(claim, 'NeverCopied');
       if (used.has(claim)) downtime.push(`claim ${claim} is in use, and its volume is only on ${node}`);
     } else if (!lease && homes.length === 1 && !used.has(claim)) {
       // Only the holder of a Lease makes copies, so waiting is futile. A restore or a load fills a volume without one.
@@ -71,12 +89,12 @@ function volumesWithout(cluster: ClusterState, node: string) {
     } else if (state.current.some(isOpen)) {
       if (state.isHeld) heldClaims.add(claim);
     } else {
-      boundClaims.add(claim);
+      boundClaims.set(claim, 'NoCopyYet');
       if (state.current.length === 0 || used.has(claim))
         copies.push(`a current copy of claim ${claim} on another node that is ready and not cordoned`);
     }
   }
-  return { copies, downtime, boundClaims, heldClaims };
+  return { copies, downtime, boundClaims, heldClaims, soleCopies };
 }
 
 /** Whether the node is still sending the last writes of a volume whose pods have left it. */
@@ -93,8 +111,8 @@ export function isSendingFinalCopy(cluster: ClusterState, node: string): boolean
 export function checkDrain(cluster: ClusterState, node: string): DrainCheck {
   const { nodes, nowMs } = cluster;
   const majority = majorityWithout(cluster, node);
-  const { boundClaims, ...volumes } = volumesWithout(cluster, node);
-  const destinations = destinationsFrom(cluster, node, boundClaims);
+  const { soleCopies, ...volumes } = volumesWithout(cluster, node);
+  const destinations = destinationsFrom(cluster, node, new Set(volumes.boundClaims.keys()));
   const away = nodes
     .filter((one) => inMaintenance(one, nowMs))
     .filter((one) => (nameOf(one) === node ? maintenanceOf(one)?.reason !== 'reboot' : !isMarkedByWorker(one)))
@@ -102,6 +120,13 @@ export function checkDrain(cluster: ClusterState, node: string): DrainCheck {
   return {
     ...volumes,
     movable: destinations.movable,
+    indispensable: [
+      ...soleCopies,
+      ...majority.downtime,
+      ...(majority.downtime.length > 0
+        ? []
+        : majority.blockers.map((what) => `a majority without ${node} needs ${what}`)),
+    ],
     blockers: [...majority.blockers, ...away],
     downtime: [...majority.downtime, ...destinations.downtime, ...volumes.downtime],
   };

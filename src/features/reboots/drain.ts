@@ -1,19 +1,21 @@
 /**
  * Decides which pods leave a node next. Pure.
  *
- * A pod stays, and restarts after the boot, if nothing would replace it on another node. A workload
- * loses one ready pod at a time, also if it has no disruption budget.
+ * A pod stays if nothing would replace it on another node, unless the drain is forced. A workload loses one ready pod
+ * at a time, also if it has no disruption budget.
  */
 import { controllerOf, keyOf, splitKey, type Stored } from '../../api/object.js';
 import { isReplaceable } from '../../api/placement/move.js';
 import { isReady } from '../../api/readiness.js';
+import { toleratesCordon } from '../../api/placement/taints.js';
+import { belongsToNode, type DrainProgress, type NodeDrain } from '../../api/skein/drains.js';
 import type { ReplicaSet } from '../../api/types/apps-v1.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { replicasOf, type ClusterState } from './cluster-state.js';
 import type { ReadyPod } from './record.js';
 import { isOfJob, isServing, ownerOf } from './recovery.js';
 import { claimsOf } from './destinations.js';
-import type { DrainCheck } from './drain-check.js';
+import { checkDrain, type DrainCheck } from './drain-check.js';
 import { surgingSetOf } from './surge-pods.js';
 
 /** How long a drain waits for a workload to be complete before it makes do with one ready pod on another node. */
@@ -31,8 +33,12 @@ export interface Drain {
   readonly evict: readonly Stored<Pod>[];
   /** The only replicas that need a second pod before they can go. */
   readonly duplicate: readonly { readonly pod: Stored<Pod>; readonly replicaSet: Stored<ReplicaSet> }[];
-  /** Empty when the node is drained. */
+  /** Empty when all pods have left that can. */
   readonly waitingFor: readonly string[];
+  /** The pods that stay, apart from those that belong to the node. */
+  readonly staying: readonly Stored<Pod>[];
+  /** The namespaces whose pods could not be checked. */
+  readonly skipped: readonly string[];
 }
 
 export interface DrainOptions {
@@ -42,6 +48,8 @@ export interface DrainOptions {
   /** The reason why the API last refused to evict or duplicate a pod, by the pod's uid. */
   readonly refusals: ReadonlyMap<string, string>;
   readonly readyBefore?: readonly ReadyPod[];
+  /** Set for the drain that a Node asks for. It does not wait for the successors of pods that have gone. */
+  readonly wish?: Pick<NodeDrain, 'isForced'>;
 }
 
 const createdMs = ({ metadata }: Pod) => Date.parse(metadata.creationTimestamp ?? '');
@@ -73,7 +81,41 @@ export function planDrain(cluster: ClusterState, check: DrainCheck, options: Dra
     evict: results.flatMap(({ evict }) => evict),
     duplicate: results.flatMap(({ duplicate }) => duplicate),
     waitingFor: [...waitingFor],
+    staying: results.flatMap(({ staying }) => staying),
+    skipped,
   };
+}
+
+/** Plans the drain that a Node asks for. Unlike a reboot's, it is done only when no pod is left. */
+export function planNodeDrain(
+  cluster: ClusterState,
+  node: string,
+  wish: Pick<NodeDrain, 'isForced' | 'sinceMs'>,
+  memory: Pick<DrainOptions, 'refusals' | 'readyBefore'>,
+): Drain & { readonly progress: DrainProgress } {
+  const check = checkDrain(cluster, node);
+  const elapsedMs = cluster.nowMs - wish.sinceMs;
+  const drain = planDrain(cluster, check, { ...memory, node, elapsedMs, allowDowntime: wish.isForced, wish });
+  const waits = [...drain.waitingFor, ...drain.skipped.map((name) => `the pods of namespace ${name} to be checked`)];
+  const stuck: string[] = [];
+  for (const pod of drain.staying) {
+    const bound = (why: string) => claimsOf(pod).find((claim) => check.boundClaims.get(claim) === why);
+    const [local, uncopied] = [bound('NeverCopied'), bound('NoCopyYet')];
+    const stays = (why: string) => stuck.push(`pod ${keyOf(pod)} ${why}`);
+    if (createdMs(pod) > wish.sinceMs) stays('came after the drain began, in spite of the cordon');
+    else if (!isReplaceable(pod)) stays('has no controller, so nothing would replace it');
+    else if (local) stays(`uses claim ${local}, whose volume is only on ${node}`);
+    else if (uncopied)
+      waits.push(`a current copy of claim ${uncopied} of pod ${keyOf(pod)} on a node that is ready and not cordoned`);
+    else if (toleratesCordon(pod.spec?.tolerations)) stays('tolerates the cordon, so its successor may come back');
+    else stays('can run on no other node that is ready and not cordoned');
+  }
+  if (waits.length > 0) {
+    const lines = [...waits, ...stuck.map((text) => `a forced drain or a deletion (${text})`)];
+    return { ...drain, progress: { reason: 'Draining', lines } };
+  }
+  if (stuck.length > 0) return { ...drain, progress: { reason: 'PodsCannotMove', lines: stuck } };
+  return { ...drain, progress: { reason: 'PodsGone', lines: check.indispensable } };
 }
 
 function drainOfNamespace(
@@ -82,10 +124,13 @@ function drainOfNamespace(
   check: DrainCheck,
   options: DrainOptions,
 ) {
-  const { node, elapsedMs, allowDowntime, refusals, readyBefore = [] } = options;
+  const { node, elapsedMs, allowDowntime, refusals, readyBefore = [], wish } = options;
   const here = pods.filter(({ spec }) => spec?.nodeName === node);
   const hasReturned = (pod: Pod) => createdMs(pod) > cluster.nowMs - elapsedMs + CORDON_DELAY_MS;
-  const leaves = (pod: Pod) => check.movable.has(pod) && !hasReturned(pod);
+  // A forced drain takes only the pods that its user could see.
+  const isForced = (pod: Pod) => wish?.isForced === true && createdMs(pod) <= cluster.nowMs - elapsedMs;
+  const leaves = (pod: Pod) =>
+    (check.movable.has(pod) && !hasReturned(pod)) || (wish && !belongsToNode(pod) && (isForced(pod) || !isActive(pod)));
   const byOwner = Map.groupBy(pods, ownerOf);
   const own = readyBefore.filter(({ key }) => splitKey(key).namespace === here[0]?.metadata.namespace);
   const formerSizes = new Map(own.map(({ owner, readyOfOwner }) => [owner, readyOfOwner]));
@@ -93,6 +138,7 @@ function drainOfNamespace(
     evict: [] as Stored<Pod>[],
     duplicate: [] as Drain['duplicate'][number][],
     waitingFor: [] as string[],
+    staying: [] as Stored<Pod>[],
   };
   const losing = new Set<string>();
   const refusalOf = ({ metadata }: Stored<Pod>) => {
@@ -114,7 +160,8 @@ function drainOfNamespace(
         : ready >= (replicaSet ? 1 : replicas - 1);
     const isTolerable = elapsedMs >= REPLICAS_PATIENCE_MS && (ready > 0 || allowDowntime);
     if (!losing.has(ownerOf(pod)) && (isComplete || isTolerable)) return undefined;
-    if (!replicaSet) return `the other pods of ${owner?.kind} ${pod.metadata.namespace}/${owner?.name} to be ready`;
+    const others = `the other pods of ${owner?.kind} ${pod.metadata.namespace}/${owner?.name} to be ready`;
+    if (!replicaSet) return wish ? `${others}, before pod ${keyOf(pod)} goes` : others;
     if (!siblings.some(isActive)) drain.duplicate.push({ pod, replicaSet });
     return `a replacement of pod ${keyOf(pod)} to be ready on another node${refusalOf(pod)}`;
   };
@@ -124,8 +171,11 @@ function drainOfNamespace(
       drain.waitingFor.push(`pod ${keyOf(pod)} of a Job to finish`);
       continue;
     }
-    if (!leaves(pod)) continue;
-    const obstacle = isServing(pod) && !isOfJob(pod) ? obstacleOf(pod) : undefined;
+    if (!leaves(pod)) {
+      if (!belongsToNode(pod)) drain.staying.push(pod);
+      continue;
+    }
+    const obstacle = isServing(pod) && !isOfJob(pod) && check.movable.has(pod) ? obstacleOf(pod) : undefined;
     const isEvicted = isActive(pod) && obstacle === undefined;
     if (isEvicted) drain.evict.push(pod);
     if (isEvicted && isReady(pod)) losing.add(ownerOf(pod));
@@ -134,5 +184,5 @@ function drainOfNamespace(
       obstacle ?? (refusal ? `the eviction of pod ${keyOf(pod)}${refusal}` : `pod ${keyOf(pod)} to stop`),
     );
   }
-  return { ...drain, claims: here.flatMap(claimsOf), starting: arriving(pods, cluster.nowMs, elapsedMs) };
+  return { ...drain, claims: here.flatMap(claimsOf), starting: wish ? [] : arriving(pods, cluster.nowMs, elapsedMs) };
 }

@@ -1,4 +1,4 @@
-/** Coordinated reboots on a full peer (ADR 62). Their code is loaded by a request, a round or a Node that needs it. */
+/** Reboots (ADR 62) and drains (ADR 94) on a full peer. Their code is loaded by a request, a round or a Node. */
 import { NODES } from '../../api/resource.js';
 import { ServiceGroup, type Service } from '../../base/lifecycle.js';
 import { Controller } from '../../client/controller.js';
@@ -58,8 +58,8 @@ export function rebootController(
     },
   });
   nodes.addHandler({
-    onUpsert: (node) => {
-      if (isConcerned(node)) controller.queue.add(KEY);
+    onUpsert: (node, old) => {
+      if (isConcerned(node) || (old && isConcerned(old))) controller.queue.add(KEY);
     },
   });
   const changed = () => {

@@ -4,6 +4,7 @@
  * All of it follows from the round alone, so whatever a crash or a merge has left on a Node is removed again.
  */
 import type { Stored } from '../../api/object.js';
+import { drainOf } from '../../api/skein/drains.js';
 import { formatMaintenance, inMaintenance, MAINTENANCE, maintenanceOf } from '../../api/skein/maintenance.js';
 import { REBOOT_BLOCKED, REBOOT_BOOT, REBOOT_CORDON, REBOOT_FAILED, requiresReboot } from '../../api/skein/reboots.js';
 import type { Node } from '../../api/types/core-v1.js';
@@ -22,7 +23,8 @@ export function marksPatch(node: Stored<Node>, round: Round | undefined, nowMs: 
   const turn = target?.node === nameOf(node) ? round : undefined;
   const phase = turn?.phase;
   const isCordoned = node.spec?.unschedulable === true;
-  const wasOurs = annotations[REBOOT_CORDON] === 'true';
+  // An administrator's drain takes the cordon over, and outlasts the round.
+  const wasOurs = annotations[REBOOT_CORDON] === 'true' && !drainOf(node);
   const isDrained = phase === 'draining' || phase === 'rebooting';
   const wanted: Record<string, string | undefined> = {
     [REBOOT_CORDON]: isDrained ? String(wasOurs || !isCordoned) : phase === 'settling' ? 'false' : undefined,

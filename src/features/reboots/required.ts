@@ -1,4 +1,5 @@
 /** What the controller and `skein status` need to know before the rest of the feature is loaded. Pure. */
+import { DRAIN, DRAINED } from '../../api/skein/drains.js';
 import {
   REBOOT_BLOCKED,
   REBOOT_CORDON,
@@ -23,8 +24,13 @@ const conditionOf = ({ status }: Node, type: string) => status?.conditions?.find
 export const isDue = (node: Node): boolean =>
   requiresReboot(node) && conditionOf(node, REBOOT_REQUIRED)?.reason === WINDOW_OPEN;
 
+/** Whether the node has a drain, or what a merge has left of one. */
+export const hasDrainMarks = (node: Node): boolean =>
+  node.metadata.annotations?.[DRAIN] !== undefined || conditionOf(node, DRAINED) !== undefined;
+
 /** Whether the coordinator may have something to do for the node. */
 export const isConcerned = (node: Node): boolean =>
+  hasDrainMarks(node) ||
   node.metadata.annotations?.[REBOOT_CORDON] !== undefined ||
   conditionOf(node, REBOOT_FAILED) !== undefined ||
   conditionOf(node, REBOOT_BLOCKED) !== undefined ||

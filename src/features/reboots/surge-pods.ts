@@ -15,7 +15,9 @@ import { claimsOf } from './destinations.js';
 /** With the suffix, a pod's name is still a valid host name. */
 const MAX_PREFIX_LENGTH = 55;
 /** How many pods of one namespace are patched in a pass. A user can mark any number, and the marks expire. */
-const MAX_ABANDONED = 110;
+const MAX_PATCHED = 110;
+/** A mark is renewed after half of this time, so that the drain decides which pod goes, however long it takes. */
+const MARK_MS = 12 * 60_000;
 
 /** Returns the ReplicaSet of a pod that is its only replica, if its Deployment lets two pods run at once. */
 export function surgingSetOf({ controllerOf: ownerOf }: ClusterState, pod: Pod): Stored<ReplicaSet> | undefined {
@@ -26,27 +28,34 @@ export function surgingSetOf({ controllerOf: ownerOf }: ClusterState, pod: Pod):
   return deployment && limitsOf(deployment).maxSurge > 0 ? replicaSet : undefined;
 }
 
-/** The name is the same for each attempt of a round, so a new pod that fails is not created again and again. */
-export function surgePodFor(old: Stored<Pod>, replicaSet: Stored<ReplicaSet>, round: string, until: number): Pod {
+/** The name is the same for each pass of a drain, so a new pod that fails is not created again and again. */
+export function surgePodFor(old: Stored<Pod>, replicaSet: Stored<ReplicaSet>, attempt: string, nowMs: number): Pod {
   const { metadata, ...rest } = podOf(REPLICASETS, replicaSet);
   const { uid } = old.metadata;
-  const name = `${metadata.generateName?.slice(0, MAX_PREFIX_LENGTH)}${uid.slice(0, 5)}${round.slice(0, 3)}`;
-  const annotations = { ...metadata.annotations, [MOVE]: formatMove({ phase: 'draining', replaces: uid, until }) };
+  const name = `${metadata.generateName?.slice(0, MAX_PREFIX_LENGTH)}${uid.slice(0, 5)}${attempt.slice(0, 3)}`;
+  const annotations = {
+    ...metadata.annotations,
+    [MOVE]: formatMove({ phase: 'draining', replaces: uid, until: nowMs + MARK_MS }),
+  };
   return { ...rest, metadata: { ...metadata, name, annotations } };
 }
 
-/** Returns a patch for each new pod whose drain has ended early. It makes the ReplicaSet delete that pod. */
-export const abandonedSurgePods = ({ scanPods, nowMs }: ClusterState, drained: string | undefined) =>
-  scanPods((pods) => abandonedAmong(pods, drained, nowMs).slice(0, MAX_ABANDONED)).results;
+/** Returns the patches that renew marks, and those that make a ReplicaSet delete a new pod whose drain has ended. */
+export const surgeMarkPatches = ({ scanPods, nowMs }: ClusterState, drained: ReadonlySet<string>) =>
+  scanPods((pods) => patchesAmong(pods, drained, nowMs).slice(0, MAX_PATCHED)).results;
 
-function abandonedAmong(pods: readonly Stored<Pod>[], drained: string | undefined, nowMs: number) {
+function patchesAmong(pods: readonly Stored<Pod>[], drained: ReadonlySet<string>, nowMs: number) {
   const byUid = new Map(pods.map((pod) => [pod.metadata.uid, pod]));
   return pods.flatMap((pod) => {
     const mark = moveOf(pod);
     if (mark?.phase !== 'draining' || !isInForce(mark, nowMs)) return [];
     const old = byUid.get(mark.replaces);
-    if (!old || old.metadata.deletionTimestamp || old.spec?.nodeName === drained) return [];
-    const annotations = { [MOVE]: formatMove({ ...mark, phase: 'abandoned' }) };
+    if (!old || old.metadata.deletionTimestamp) return [];
+    const goesOn = drained.has(old.spec?.nodeName ?? '');
+    if (goesOn && mark.until - nowMs > MARK_MS / 2) return [];
+    const annotations = {
+      [MOVE]: formatMove(goesOn ? { ...mark, until: nowMs + MARK_MS } : { ...mark, phase: 'abandoned' }),
+    };
     return [{ pod, patch: { metadata: { uid: pod.metadata.uid, annotations } } }];
   });
 }

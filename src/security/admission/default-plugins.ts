@@ -11,6 +11,7 @@ import { authenticationConfiguration } from './authentication-configuration.js';
 import { certificateRequestAdmission } from './certificates.js';
 import { defaultIngressClass } from './default-ingress-class.js';
 import { defaultTolerationSeconds, type DefaultTolerationOptions } from './default-toleration-seconds.js';
+import { drainAdmission } from './drains.js';
 import { externalIps } from './external-ips.js';
 import { hostNames } from './host-names.js';
 import { limitRanger } from './limit-ranger.js';
@@ -93,6 +94,7 @@ export function createDefaultAdmission(
     backendTlsWarning,
     traefikAnnotationWarning,
     ...more,
+    drainAdmission,
     localhostPorts,
     // Upstream allocates while it stores, so after all that may change a Service.
     services,

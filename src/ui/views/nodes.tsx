@@ -1,21 +1,21 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { Stored } from '../../api/object.js';
+import { drainRefusal } from '../../api/previous-release.js';
+import { CANCEL_DRAIN, drainLosses, drainOf, drainPatch, UNCORDON, type NodeDrain } from '../../api/skein/drains.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
 import { useApp, useObjects, type App } from '../app.js';
 import { NODES, PODS } from '../kinds.js';
-import { drainPlan } from '../model/drain.js';
 import { matches } from '../model/filter.js';
 import { pathOf } from '../model/kinds.js';
 import type { Tone } from '../model/pod-state.js';
 import { bytesText } from '../../base/bytes-text.js';
 import { bytesOf, cpuOf, cpuText } from '../model/quantities.js';
-import { drainNode } from '../net/drain.js';
 import { Detail, Missing } from '../parts/detail.js';
 import { Events } from '../parts/events.js';
 import { ListPage, useFilter } from '../parts/list-page.js';
 import { ObjectPast } from '../parts/history.js';
-import { Age, Dim, Facts, Meter, State } from '../parts/small.js';
+import { Age, Ago, Dim, Facts, Meter, State } from '../parts/small.js';
 import { Table, type Column } from '../parts/table.js';
 import { Tabs } from '../parts/tabs.js';
 import { UseCharts } from '../parts/use-chart.js';
@@ -25,9 +25,20 @@ import { Hardware } from '../parts/hardware.js';
 import { isReady } from '../../api/readiness.js';
 import { useAllowed } from '../parts/use-allowed.js';
 
-export function nodeState({ spec, status }: Node): { readonly text: string; readonly tone: Tone } {
+type NodeState = { readonly text: string; readonly tone: Tone };
+
+const DRAIN_STATES: Readonly<Record<NodeDrain['reason'], NodeState>> = {
+  Draining: { text: 'Draining', tone: 'busy' },
+  PodsCannotMove: { text: 'Drain blocked', tone: 'bad' },
+  PodsGone: { text: 'Drained', tone: 'idle' },
+};
+
+export function nodeState(node: Node): NodeState {
+  const { spec, status } = node;
   const ready = status?.conditions?.find(({ type }) => type === 'Ready')?.status;
   if (ready !== 'True') return { text: ready === 'Unknown' ? 'No answer' : 'Not ready', tone: 'bad' };
+  const drain = drainOf(node);
+  if (drain) return DRAIN_STATES[drain.reason];
   return spec?.unschedulable ? { text: 'Cordoned', tone: 'idle' } : { text: 'Ready', tone: 'good' };
 }
 
@@ -166,6 +177,7 @@ export function NodePage({ name }: { readonly name: string }): JSX.Element {
   const { nodeInfo, addresses, capacity } = node.status ?? {};
   return (
     <Detail up={up} name={name} state={nodeState(node)} actions={mayChange ? <Actions row={row} /> : undefined}>
+      <DrainReport row={row} />
       <Facts
         of={[
           ['Address', addresses?.find(({ type }) => type === 'InternalIP')?.address],
@@ -208,56 +220,91 @@ export function NodePage({ name }: { readonly name: string }): JSX.Element {
   );
 }
 
-const cordon = ({ api }: App, name: string, unschedulable: boolean): Promise<unknown> =>
-  api.json(pathOf(NODES, '', name), {
-    method: 'PATCH',
-    type: 'application/strategic-merge-patch+json',
-    body: { spec: { unschedulable } },
-  });
+function DrainReport({ row }: { readonly row: Row }): JSX.Element | null {
+  const drain = drainOf(row.node);
+  if (!drain) return null;
+  const { reason, lines, isForced, sinceMs } = drain;
+  const name = nameOf(row);
+  const [title, lead] = {
+    Draining: [`${name} is being drained`, 'It is waiting for:'],
+    PodsCannotMove: [`${name} is not drained`, 'These pods stay until you delete them, or force the drain:'],
+    PodsGone: [`${name} is drained`, lines.length > 0 ? 'The cluster still needs it:' : 'It can be switched off.'],
+  }[reason];
+  return (
+    <section class="card report" aria-label="Drain">
+      <h2 aria-live="polite">{title}</h2>
+      <p>
+        The {isForced ? 'forced ' : ''}drain began <Ago at={new Date(sinceMs).toISOString()} />.{' '}
+        {reason === 'PodsGone' && lines.length === 0 && !isReady(row.node) ? '' : lead}
+      </p>
+      {lines.length > 0 ? (
+        <ul>
+          {lines.map((line) => (
+            <li key={line}>{line}</li>
+          ))}
+        </ul>
+      ) : undefined}
+    </section>
+  );
+}
+
+const patchNode = ({ api }: App, name: string, body: object): Promise<unknown> =>
+  api.json(pathOf(NODES, '', name), { method: 'PATCH', type: 'application/merge-patch+json', body });
+
+/** Asks the user, and then the cluster, which carries the drain out. */
+async function askForDrain(app: App, name: string, nodes: readonly Node[], isForced: boolean): Promise<void> {
+  const { api, dialogue } = app;
+  const refusal = drainRefusal(nodes);
+  if (refusal !== undefined) return dialogue.tell(refusal, true);
+  const query = new URLSearchParams({ fieldSelector: `spec.nodeName=${name}` });
+  const losses = async () =>
+    drainLosses((await api.json<{ items: Pod[] }>(`${pathOf(PODS, '')}?${query}`)).items, isForced);
+  const shown = await losses();
+  const text = [
+    'It takes no new pods, and its pods are started elsewhere, as their disruption budgets allow. Those of DaemonSets stay.',
+    ...shown,
+    'The drain goes on when you close this page.',
+  ];
+  if (!(await dialogue.ask(`${isForced ? 'Force the drain of' : 'Drain'} ${name}?`, text, 'Drain'))) return;
+  if (!(await losses()).every((loss) => shown.includes(loss)))
+    return dialogue.tell(`The pods of ${name} have changed: drain it again to see what would be lost`, true);
+  await dialogue.act(`The drain of ${name} has begun`, () => patchNode(app, name, drainPatch(isForced)));
+}
 
 function Actions({ row }: { readonly row: Row }): JSX.Element {
   const app = useApp();
-  const { dialogue } = app;
-  const { node, pods } = row;
+  const nodes = useObjects(NODES);
+  const mayDrain = useAllowed('create', PODS, '', 'eviction') && isReady(row.node);
   const name = nameOf(row);
-  const cordoned = node.spec?.unschedulable === true;
-  const drain = async () => {
-    const { evict: leaving, daemons, lost, scratch } = drainPlan(pods);
-    const names = (of: readonly Pod[]) => of.map(({ metadata }) => metadata.name).join(', ');
-    const text = [
-      `It takes no new pods, and ${leaving.length} of its pods ${leaving.length === 1 ? 'is' : 'are'} started elsewhere${daemons > 0 ? `; ${daemons} of DaemonSets stay` : ''}.`,
-      ...(lost.length > 0 ? [`No controller will recreate these: ${names(lost)}.`] : []),
-      ...(scratch.length > 0 ? [`What these keep in emptyDir volumes is lost: ${names(scratch)}.`] : []),
-      'Keep this page open until it says that the node is drained. Uncordon ends the drain.',
-    ];
-    if (!(await dialogue.ask(`Drain ${name}?`, text, 'Drain'))) return;
-    await dialogue.act(`${name} is drained`, async () => {
-      await cordon(app, name, true);
-      // A pod may have come while the question was open, and those that are stopping count too.
-      const query = new URLSearchParams({ fieldSelector: `spec.nodeName=${name}` });
-      const { items } = await app.api.json<{ items: Stored<Pod>[] }>(`${pathOf(PODS, '')}?${query}`);
-      const now = drainPlan(items);
-      const isConfirmed = (pod: Pod) => leaving.some(({ metadata }) => metadata.uid === pod.metadata.uid);
-      if (![...now.lost, ...now.scratch].every(isConfirmed))
-        throw new Error(`${name} has got pods whose data a drain would lose: drain it again to see them`);
-      await drainNode(app, name, [...now.evict, ...items.filter(({ metadata }) => metadata.deletionTimestamp)]);
-    });
-  };
+  const drain = drainOf(row.node);
+  const change = (label: string, done: string, patch: object) => (
+    <button type="button" onClick={() => void app.dialogue.act(done, () => patchNode(app, name, patch))}>
+      {label}
+    </button>
+  );
+  const begin = (label: string, isForced: boolean) => (
+    <button
+      type="button"
+      onClick={() =>
+        void askForDrain(app, name, nodes.all.value, isForced).catch((error: unknown) =>
+          app.dialogue.tell(error instanceof Error ? error.message : String(error), true),
+        )
+      }
+    >
+      {label}
+    </button>
+  );
+  const canForce = drain?.reason === 'PodsCannotMove' || (drain?.reason === 'Draining' && !drain.isForced);
   return (
     <>
-      <button
-        type="button"
-        onClick={() =>
-          void dialogue.act(cordoned ? `${name} takes pods again` : `${name} takes no new pods`, () =>
-            cordon(app, name, !cordoned),
-          )
-        }
-      >
-        {cordoned ? 'Uncordon' : 'Cordon'}
-      </button>
-      <button type="button" onClick={() => void drain()}>
-        Drain
-      </button>
+      {row.node.spec?.unschedulable
+        ? change('Uncordon', `${name} takes pods again`, UNCORDON)
+        : change('Cordon', `${name} takes no new pods`, { spec: { unschedulable: true } })}
+      {mayDrain && !drain ? begin('Drain', false) : undefined}
+      {mayDrain && canForce ? begin('Force the drain', true) : undefined}
+      {drain && drain.reason !== 'PodsGone'
+        ? change('Cancel the drain', `The drain has ended, and ${name} stays cordoned`, CANCEL_DRAIN)
+        : undefined}
     </>
   );
 }

@@ -124,6 +124,49 @@ describe('a laptop whose peer fails', function () {
     }
   });
 
+  it('leaves a drain to the cluster at Ctrl-C, and follows it again through the loss of its peer', async () => {
+    const { env, skein } = await laptop();
+    const api = await last.open();
+    const labels = { app: 'guarded' };
+    const spec = { nodeName: last.name, containers: [{ name: 'main', image: 'busybox', command: ['sleep', '600'] }] };
+    const pods = '/api/v1/namespaces/default/pods';
+    const budgets = '/apis/policy/v1/namespaces/default/poddisruptionbudgets';
+    await api.call('POST', pods, { metadata: { name: 'guarded', labels }, spec });
+    const budget = { minAvailable: 1, selector: { matchLabels: labels } };
+    await api.call('POST', budgets, { metadata: { name: 'guarded' }, spec: budget });
+    await until('the pod runs', async () => (await api.get(`${pods}/guarded`)).status.phase === 'Running');
+    const refused = await skein('drain', last.name, '--yes');
+    assert.equal(refused.code, 1);
+    assert.match(refused.stderr, /is not drained\. Add --force.*\n +pod default\/guarded has no controller/);
+
+    const blocked = async (...flags: string[]) => {
+      const [program, ...args] = commandLine(MAIN, 'drain', last.name, '--timeout=2m', ...flags);
+      const child = spawn(program, args, { env });
+      let text = '';
+      for (const output of [child.stdout, child.stderr]) output.on('data', (data: Buffer) => (text += data.toString()));
+      const ended = once(child, 'close').then(([code]) => `${text}exit ${code}`);
+      await until('it names the budget', () => text.includes('The disruption budget guarded'));
+      return { child, ended };
+    };
+    const interrupted = await blocked('--force', '--yes');
+    interrupted.child.kill('SIGINT');
+    assert.match(await interrupted.ended, /The drain goes on in the cluster.*skein uncordon peer-3\nexit 130$/);
+    const { ended } = await blocked();
+    await first.kill();
+    try {
+      await until('the budget is deleted', async () => (await api.send('DELETE', `${budgets}/guarded`)).status === 404);
+      assert.match(
+        await ended,
+        /node peer-3 is drained, but .*\n +a majority without peer-3 needs peer peer-1[^]*exit 0$/,
+      );
+      assert.equal((await api.send('GET', `${pods}/guarded`)).status, 404);
+      assert.equal((await skein('uncordon', last.name)).code, 0);
+      assert.equal((await skein('drain', '--status', last.name)).stdout, 'node peer-3 has no drain\n');
+    } finally {
+      await restartFirst();
+    }
+  });
+
   it('follows logs without a gap or a repeat, and goes on with skein and kubectl', async () => {
     const command = ['sh', '-c', 'for i in $(seq 600); do echo line $i; sleep 0.2; done'];
     const spec = { nodeName: last.name, containers: [{ name: 'main', image: 'busybox', command }] };

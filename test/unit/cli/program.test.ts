@@ -78,6 +78,8 @@ Manage the cluster:
   token           Create, list and revoke join tokens
   peer            List, remove, promote and demote peers
   upgrade         Upgrade all peers and workers, with automatic rollback
+  drain           Move the pods off a node
+  uncordon        Let a node take pods again
   reboot          Drain and reboot machines, one at a time
   alerts          Send problems to a webhook, a chat or by mail
   rebalance       Spread replicas out again after a machine returns
@@ -160,7 +162,7 @@ Options:
 
   it('completes commands, their parts, options and choices', async () => {
     const after = async (...words: string[]) => (await skein(['__complete', ...words])).out.trim().split('\n');
-    assert.deepEqual(await after('un'), ['undelete', 'uninstall', 'unprotect']);
+    assert.deepEqual(await after('un'), ['uncordon', 'undelete', 'uninstall', 'unprotect']);
     assert.deepEqual(await after('token', ''), ['create', 'list', 'revoke']);
     assert.deepEqual(await after('get', 'pods', '--name'), ['--namespace']);
     assert.deepEqual(await after('store', 'dump', '-o', ''), ['json', 'yaml']);

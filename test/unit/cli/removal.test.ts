@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
-import { ApiError } from '../../../src/api/errors.js';
 import { LEASES, NODES, PERSISTENTVOLUMES, PODS } from '../../../src/api/resource.js';
+import { DRAIN, drainOf, UNCORDON } from '../../../src/api/skein/drains.js';
 import { COPIES, SKEIN_DRIVER, writeLeaseName } from '../../../src/api/storage/claims.js';
 import { acceptedCopiesOf } from '../../../src/api/storage/lease-notes.js';
 import { seededRandom } from '../../../src/base/random.js';
@@ -24,6 +24,19 @@ function stage({ isUp = true, members = ['a', 'b', 'c'] } = {}) {
     const status = name !== 'a' || isUp ? 'True' : 'Unknown';
     client.seed(NODES, { metadata: { name }, status: { conditions: [{ type: 'Ready', status }] } });
   }
+  // As admission does. No controller runs here, so the drain waits like one that a budget blocks.
+  const patch = client.patch.bind(client);
+  client.patch = async (...args) => {
+    const patched = await patch(...args);
+    if (patched.metadata.annotations?.[DRAIN] !== 'force') return patched;
+    const conditions = [
+      { type: 'Ready', status: 'True' },
+      { type: 'Drained', status: 'False', reason: 'Draining', message: 'a budget' },
+    ];
+    await patch(NODES, '', 'a', 'merge', { status: { conditions } }, { subresource: 'status' });
+    const annotations = { [DRAIN]: `force since ${new Date(clock.nowMs()).toISOString()}` };
+    return patch(args[0], '', 'a', 'merge', { metadata: { annotations } });
+  };
   const state = { members, output: '', outcome: 'running', revokes: true };
   const sink = { write: (text: string) => Boolean((state.output += text)), once: () => undefined };
   const context = { stdin: Readable.from([]), stdout: sink, stderr: sink, env: {}, homeDir: '', clock };
@@ -76,16 +89,16 @@ describe('the removal of a machine', () => {
     addPod('web', 'ReplicaSet');
     addPod('logs', 'DaemonSet');
     await run();
-    assert.deepEqual([stopping(), node()?.spec?.unschedulable, state.members.length], [['web'], true, 3]);
+    assert.deepEqual([stopping(), drainOf(node())?.isForced, state.members.length], [[], true, 3]);
+    assert.match(state.output, /waiting for a budget/);
     await client.delete(PODS, 'ns', 'web', { gracePeriodSeconds: 0 });
     await clock.advance(3_000);
     assert.deepEqual([state.outcome, state.members, node(), client.all(PODS)], ['done', ['b', 'c'], undefined, []]);
   });
 
   it('waits two minutes for a disruption budget, and no longer than the timeout for a pod', async () => {
-    const { clock, client, state, run, addPod, stopping } = stage();
+    const { clock, state, run, addPod, stopping } = stage();
     addPod('web', 'ReplicaSet');
-    client.createSubresource = () => Promise.reject(new ApiError(429, 'TooManyRequests', 'budget'));
     await run({ moveTimeout: '5m' });
     await clock.advance(110_000);
     assert.deepEqual(stopping(), []);
@@ -93,6 +106,27 @@ describe('the removal of a machine', () => {
     assert.deepEqual(stopping(), ['web']);
     await clock.advance(180_000);
     assert.deepEqual(state.members, ['b', 'c']);
+  });
+
+  it('ends, and deletes no pod, when somebody uncordons the node', async () => {
+    const { clock, client, state, run, addPod, stopping } = stage();
+    addPod('web', 'ReplicaSet');
+    await run();
+    await client.patch(NODES, '', 'a', 'merge', UNCORDON);
+    await clock.advance(180_000);
+    assert.deepEqual([stopping(), state.members.length], [[], 3]);
+    assert.match(state.outcome, /not removed, because the drain of node a was cancelled/);
+  });
+
+  it('ends its drain, but leaves the cordon of another, if the cluster refuses', async () => {
+    const { clock, client, state, run, addPod, node } = stage();
+    await client.patch(NODES, '', 'a', 'merge', { spec: { unschedulable: true } });
+    addPod('web', 'ReplicaSet');
+    state.revokes = false;
+    await run();
+    await client.delete(PODS, 'ns', 'web', { gracePeriodSeconds: 0 });
+    await clock.advance(3_000);
+    assert.deepEqual([state.outcome, drainOf(node()), node()?.spec?.unschedulable], ['refused', undefined, true]);
   });
 
   it('waits until a volume of a dead one has a new writer and a new copy', async () => {

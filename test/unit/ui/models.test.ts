@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { spansOf } from '../../../src/ui/model/ansi.js';
 import { changesBetween } from '../../../src/ui/model/cluster-changes.js';
 import { clusterState, type Status } from '../../../src/ui/model/cluster-state.js';
-import { drainPlan } from '../../../src/ui/model/drain.js';
 import { fieldPatch } from '../../../src/ui/model/field-patch.js';
 import { matches } from '../../../src/ui/model/filter.js';
 import { podState } from '../../../src/ui/model/pod-state.js';
@@ -13,8 +12,6 @@ import { durationText } from '../../../src/ui/model/time.js';
 import { homeOf } from '../../../src/ui/model/token.js';
 import { claimsFullness } from '../../../src/api/summaries/volume-use.js';
 import { volumesOf } from '../../../src/ui/model/volumes.js';
-import type { Pod } from '../../../src/api/types/core-v1.js';
-import { stored } from '../../support/stored.js';
 
 describe('the dashboard', () => {
   it('tells where volumes come from, and how full claims are', () => {
@@ -105,22 +102,6 @@ describe('the dashboard', () => {
       { text: 'failed', colour: 1, bold: true },
       { text: ' <b>' },
     ]);
-  });
-
-  it('plans a drain: daemons stay, what nobody makes anew is named', () => {
-    const pod = (name: string, kind?: string) =>
-      stored<Pod>({
-        metadata: {
-          namespace: 'ns',
-          name,
-          ...(kind ? { ownerReferences: [{ apiVersion: '', kind, name: 'x', uid: '', controller: true }] } : {}),
-        },
-      });
-    const plan = drainPlan([pod('log', 'DaemonSet'), pod('web', 'ReplicaSet'), pod('alone')]);
-    assert.deepEqual(
-      [plan.daemons, plan.evict.length, plan.lost.map(({ metadata }) => metadata.name)],
-      [1, 2, ['alone']],
-    );
   });
 
   it('takes a dropped value back where conflicts say it was', () => {
