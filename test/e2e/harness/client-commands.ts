@@ -80,6 +80,8 @@ export const ROWS: readonly (readonly [words: string, admin: Outcome, user: Outc
   ['peer promote absent', /there is no worker/, REFUSED],
   ['peer demote absent', /no full peer/, REFUSED],
   ['upgrade absent.tar.gz', /there is no file/, /there is no file/],
+  ['drain absent --yes', /"absent" not found/, REFUSED],
+  ['uncordon absent', /"absent" not found/, REFUSED],
   ['reboot --status', WORKS, REFUSED],
   ['alerts add hook --type webhook', /URL on standard input/, /URL on standard input/],
   ['alerts list', WORKS, REFUSED],

@@ -12,6 +12,7 @@ import { toConfigMap, UNUSED_SINCE } from '../../../src/api/registry/records.js'
 import * as kinds from '../../../src/api/resource.js';
 import { PROJECT_LABEL, SERVICE_LABEL, PROJECT_ANNOTATION } from '../../../src/api/skein/compose-labels.js';
 import { DESCRIPTION, MEMBER, networkLabel } from '../../../src/api/skein/compose-networks.js';
+import { drainPatch, UNCORDON } from '../../../src/api/skein/drains.js';
 import { isSleeping, SLEEP_AFTER } from '../../../src/api/skein/sleep.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { seededRandom } from '../../../src/base/random.js';
@@ -282,6 +283,10 @@ function reboots(world: FeatureWorld): Scenario {
       await world.finish(requestReboots(deps, json({ nodes: [WORKER], allowDowntime: true })));
       await world.until('the pod is evicted', () => !world.find(kinds.PODS, 'drained'));
       await world.finish(cancelReboots(deps));
+      await world.addPod('forced');
+      await world.finish(world.agent.client.patch(kinds.NODES, '', WORKER, 'merge', drainPatch(true)));
+      await world.until('the drain of the Node evicts it', () => !world.find(kinds.PODS, 'forced'));
+      await world.finish(world.agent.client.patch(kinds.NODES, '', WORKER, 'merge', UNCORDON));
     },
   };
 }
