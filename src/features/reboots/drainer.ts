@@ -27,18 +27,20 @@ export type DrainerDeps = RoundDeps & Pick<SharedDeps, 'client' | 'log' | 'major
 /** The interval between passes while pods leave, and after that, when only the notes can change. */
 const ACTIVE_MS = 1_000;
 const SETTLED_MS = 10_000;
+/** How soon what the API has refused is tried again, as in `kubectl drain`. */
+const RETRY_MS = 5_000;
 /** A Node's condition has at most this many lines, which is one for each pod of a full node. */
-export const MAX_LINES = 110;
+const MAX_LINES = 110;
 
 export class Drainer {
   /** Why the API last refused to evict or duplicate a pod, by node and by the pod's uid. */
-  private readonly refusals = new Map<string, ReadonlyMap<string, string>>();
+  private readonly refusals = new Map<string, { readonly of: ReadonlyMap<string, string>; readonly retryMs: number }>();
   /** By node, its ready pods when this peer first saw the drain. */
   private readonly readyBefore = new Map<string, readonly ReadyPod[]>();
 
   constructor(private readonly deps: DrainerDeps) {}
 
-  refusalsOn = (node = ''): ReadonlyMap<string, string> => this.refusals.get(node) ?? new Map();
+  refusalsOn = (node = ''): ReadonlyMap<string, string> => this.refusals.get(node)?.of ?? new Map();
 
   /** Advances the drains that Nodes ask for. Resolves with the time until the next pass, if one is needed. */
   async reconcile(signal: AbortSignal): Promise<number | undefined> {
@@ -101,7 +103,10 @@ export class Drainer {
    */
   async carryOut(node: string, { duplicate, evict }: Drain, attempt: string, wish?: string): Promise<void> {
     const { client, clock } = this.deps;
-    const refusals = new Map<string, string>();
+    const last = this.refusals.get(node);
+    const paused = last && clock.monotonicMs() < last.retryMs ? last : undefined;
+    const refusals = new Map(paused?.of);
+    const isDue = ({ metadata }: Stored<Pod>) => !paused?.of.has(metadata.uid);
     const noteRefusal = (pod: Stored<Pod>) => (error: unknown) => {
       if (!(error instanceof ApiError)) throw error;
       if (isNotFound(error) || isConflict(error)) return;
@@ -109,9 +114,9 @@ export class Drainer {
       refusals.set(pod.metadata.uid, reason.slice(0, 300));
     };
     const creator = client.actingAs?.(REPLICA_SET_IDENTITY) ?? client;
-    for (const { pod, replicaSet } of duplicate)
+    for (const { pod, replicaSet } of duplicate.filter((one) => isDue(one.pod)))
       await creator.create(PODS, surgePodFor(pod, replicaSet, attempt, clock.nowMs())).catch(noteRefusal(pod));
-    for (const pod of evict) {
+    for (const pod of evict.filter(isDue)) {
       const { namespace, name, uid } = pod.metadata;
       const eviction = {
         apiVersion: 'policy/v1',
@@ -121,7 +126,7 @@ export class Drainer {
       };
       await client.createSubresource(PODS, namespace, name, 'eviction', eviction).catch(noteRefusal(pod));
     }
-    this.refusals.set(node, refusals);
+    this.refusals.set(node, { of: refusals, retryMs: paused?.retryMs ?? clock.monotonicMs() + RETRY_MS });
   }
 
   /** Renews the second pods of the drains in force, and removes all that is left of the others. */
