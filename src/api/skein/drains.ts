@@ -69,7 +69,9 @@ export function drainLosses(pods: readonly Pod[], isForced: boolean): string[] {
   const about = (some: readonly Pod[], text: string) =>
     some.length > 0 ? [`${text}: ${someOf(some.map(keyOf), 20)}.`] : [];
   return [
-    ...(isForced ? ['Pods that can run on no other node are stopped, and wait until this one is uncordoned.'] : []),
+    ...(isForced && running.length > 0
+      ? ['Pods that can run on no other node are stopped, and wait until this one is uncordoned.']
+      : []),
     ...about(bare, `No controller would recreate these, so they ${isForced ? 'are deleted for good' : 'stay'}`),
     ...about(scratch, 'What these keep in emptyDir volumes is lost'),
   ];

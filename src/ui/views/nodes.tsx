@@ -257,17 +257,17 @@ async function askForDrain(app: App, name: string, nodes: readonly Node[], isFor
   const refusal = drainRefusal(nodes);
   if (refusal !== undefined) return dialogue.tell(refusal, true);
   const query = new URLSearchParams({ fieldSelector: `spec.nodeName=${name}` });
-  const losses = async () =>
-    drainLosses((await api.json<{ items: Pod[] }>(`${pathOf(PODS, '')}?${query}`)).items, isForced);
-  const shown = await losses();
+  const readPods = async () => (await api.json<{ items: Stored<Pod>[] }>(`${pathOf(PODS, '')}?${query}`)).items;
+  const seen = await readPods();
   const text = [
     'It takes no new pods, and its pods are started elsewhere, as their disruption budgets allow. Those of DaemonSets stay.',
-    ...shown,
+    ...drainLosses(seen, isForced),
     'The drain goes on when you close this page.',
   ];
   if (!(await dialogue.ask(`${isForced ? 'Force the drain of' : 'Drain'} ${name}?`, text, 'Drain'))) return;
-  if (!(await losses()).every((loss) => shown.includes(loss)))
-    return dialogue.tell(`The pods of ${name} have changed: drain it again to see what would be lost`, true);
+  const unseen = (await readPods()).filter(({ metadata }) => !seen.some((one) => one.metadata.uid === metadata.uid));
+  if (drainLosses(unseen, isForced).length > 0)
+    return dialogue.tell(`${name} has got new pods: drain it again to see what would be lost`, true);
   await dialogue.act(`The drain of ${name} has begun`, () => patchNode(app, name, drainPatch(isForced)));
 }
 
