@@ -29,6 +29,8 @@ import type { KnownLayers } from './archive.js';
 import { pushImage, type Pushed, type PushTarget } from './push.js';
 
 const START_MS = 120_000;
+/** A node's first build waits for its image `skein/self`, which takes minutes on a slow machine. */
+const CREATION_MS = 900_000;
 /** The node sends something every 15 s. */
 const SILENCE_MS = 120_000;
 
@@ -73,13 +75,14 @@ export function holderOf(namespace: string, { node, memoryBytes, timeoutMs }: Bu
 }
 
 export async function untilRunning(client: ProjectClient, clock: Clock, pod: Pod): Promise<void> {
+  const untilMs = clock.monotonicMs() + CREATION_MS;
   await poll(clock, EAGERLY, START_MS, async (isLate) => {
     const { phase, message, containerStatuses } = ((await client.find(pod)) as Pod | undefined)?.status ?? {};
     if (phase === 'Running') return true;
-    if (phase === 'Pending' && !isLate()) return undefined;
-    throw new Error(
-      message ?? containerStatuses?.[0]?.state?.waiting?.message ?? 'the pod of the build does not start',
-    );
+    const { waiting } = containerStatuses?.[0]?.state ?? {};
+    const isUnderWay = waiting?.reason === 'ContainerCreating' && !waiting.message && clock.monotonicMs() < untilMs;
+    if (phase === 'Pending' && (isUnderWay || !isLate())) return undefined;
+    throw new Error(message ?? waiting?.message ?? 'the pod of the build does not start');
   });
 }
 
