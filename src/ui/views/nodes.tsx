@@ -13,6 +13,7 @@ import { bytesText } from '../../base/bytes-text.js';
 import { bytesOf, cpuOf, cpuText } from '../model/quantities.js';
 import { Detail, Missing } from '../parts/detail.js';
 import { Events } from '../parts/events.js';
+import { Failure } from '../parts/failure.js';
 import { ListPage, useFilter } from '../parts/list-page.js';
 import { ObjectPast } from '../parts/history.js';
 import { Age, Ago, Dim, Facts, Meter, State } from '../parts/small.js';
@@ -44,14 +45,15 @@ export function nodeState(node: Node): NodeState {
 
 interface Row {
   readonly node: Stored<Node>;
-  readonly pods: readonly Stored<Pod>[];
+  /** Undefined while they are being read, and for a user who may not read them. */
+  readonly pods: readonly Stored<Pod>[] | undefined;
 }
 
 const nameOf = ({ node }: Row) => node.metadata.name;
 const allocatable = ({ node }: Row, resource: string) => String(node.status?.allocatable?.[resource] ?? '0');
 
 /** What the pods have requested, whether they use it or not. */
-const requested = ({ pods }: Row, resource: string, of: (quantity: string) => number): number =>
+const requested = ({ pods = [] }: Row, resource: string, of: (quantity: string) => number): number =>
   pods
     .filter(({ status }) => status?.phase !== 'Succeeded' && status?.phase !== 'Failed')
     .flatMap(({ spec }) => spec?.containers ?? [])
@@ -69,7 +71,7 @@ function Load({ row, resource }: { readonly row: Row; readonly resource: 'cpu' |
   ) : (
     <span
       class="load"
-      title={`${text(used)} of ${text(whole)} used, ${text(requested(row, resource, isCpu ? cpuOf : bytesOf))} requested`}
+      title={`${text(used)} of ${text(whole)} used${row.pods ? `, ${text(requested(row, resource, isCpu ? cpuOf : bytesOf))} requested` : ''}`}
     >
       <Meter part={used} of={whole} /> {text(used)} <Dim>of {text(whole)}</Dim>
     </span>
@@ -95,8 +97,8 @@ const COLUMNS: readonly Column<Row>[] = [
     width: '4rem',
     end: true,
     small: 'hide',
-    cell: ({ pods }) => pods.length,
-    by: ({ pods }) => pods.length,
+    cell: ({ pods }) => pods?.length ?? <Dim>–</Dim>,
+    by: ({ pods }) => pods?.length ?? 0,
   },
   {
     title: 'Address',
@@ -121,6 +123,7 @@ export function useNodeRows(): {
 } {
   const nodes = useObjects(NODES);
   const pods = useObjects(PODS, { namespace: '' });
+  const isKnown = pods.complete.value && !pods.failure.value;
   const rows = useMemo(() => {
     const byNode = new Map<string | undefined, Stored<Pod>[]>();
     for (const pod of pods.all.value) {
@@ -128,8 +131,11 @@ export function useNodeRows(): {
       if (present) present.push(pod);
       else byNode.set(pod.spec?.nodeName, [pod]);
     }
-    return nodes.all.value.map((node) => ({ node, pods: byNode.get(node.metadata.name) ?? [] }));
-  }, [nodes.all.value, pods.all.value]);
+    return nodes.all.value.map((node) => ({
+      node,
+      pods: isKnown ? (byNode.get(node.metadata.name) ?? []) : undefined,
+    }));
+  }, [nodes.all.value, pods.all.value, isKnown]);
   return { rows, complete: nodes.complete.value, failure: nodes.failure.value };
 }
 
@@ -164,6 +170,7 @@ export function Nodes(): JSX.Element {
 export function NodePage({ name }: { readonly name: string }): JSX.Element {
   const { usage } = useApp();
   const { rows, complete, failure } = useNodeRows();
+  const podsFailure = useObjects(PODS, { namespace: '' }).failure.value;
   const mayChange = useAllowed('patch', NODES);
   const row = rows.find((one) => nameOf(one) === name);
   const up = { href: '#/nodes', title: 'Nodes' };
@@ -185,7 +192,7 @@ export function NodePage({ name }: { readonly name: string }): JSX.Element {
           ['Memory', capacity?.['memory'] === undefined ? undefined : bytesText(bytesOf(String(capacity['memory'])))],
           [
             'Requested',
-            `${cpuText(requested(row, 'cpu', cpuOf))} cpu, ${bytesText(requested(row, 'memory', bytesOf))}`,
+            pods && `${cpuText(requested(row, 'cpu', cpuOf))} cpu, ${bytesText(requested(row, 'memory', bytesOf))}`,
           ],
           ['System', nodeInfo?.osImage],
           ['Container runtime', nodeInfo?.containerRuntimeVersion],
@@ -203,11 +210,11 @@ export function NodePage({ name }: { readonly name: string }): JSX.Element {
             show: () => (
               <Table
                 label="Pods"
-                items={pods}
+                items={pods ?? []}
                 columns={POD_COLUMNS.filter(({ title }) => title !== 'Node')}
                 keyOf={({ metadata }) => metadata.uid}
                 hrefOf={podHref}
-                empty="No pods run on it."
+                empty={pods ? 'No pods run on it.' : podsFailure ? <Failure failure={podsFailure} /> : 'Loading …'}
               />
             ),
           },
