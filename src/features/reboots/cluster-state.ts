@@ -1,6 +1,7 @@
 /** The state of the cluster from which reboots are decided, as of one revision of this peer's replica. */
 import { controllerOf, type KubeObject, type Stored } from '../../api/object.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
+import { hasEnded } from '../../api/skein/drains.js';
 import { isCopiedSlowly } from '../../api/storage/claims.js';
 import { ownerLeaseOf } from '../../api/storage/current-copies.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
@@ -22,8 +23,10 @@ export interface ClusterState {
   /** The registered peers. */
   readonly peers: readonly Voter[];
   readonly nodes: readonly Stored<Node>[];
-  /** Calls `work` for each namespace, with its pods that have not ended. */
-  readonly scanPods: <R>(work: (pods: readonly Stored<Pod>[], namespace: string) => readonly R[]) => Scan<R>;
+  /** Calls `work` for each namespace, with its pods that have not ended, and with all of them. */
+  readonly scanPods: <R>(
+    work: (pods: readonly Stored<Pod>[], namespace: string, all: readonly Stored<Pod>[]) => readonly R[],
+  ) => Scan<R>;
   readonly volumes: readonly {
     readonly volume: PersistentVolume;
     readonly lease: Lease | undefined;
@@ -49,8 +52,6 @@ export const nodeNamed = ({ nodes }: Pick<ClusterState, 'nodes'>, name: string):
 
 export const replicasOf = (cluster: ClusterState, pod: Pod): number | undefined =>
   (cluster.controllerOf(pod)?.spec as { readonly replicas?: number } | undefined)?.replicas;
-
-const hasNotEnded = ({ status }: Pod) => status?.phase !== 'Succeeded' && status?.phase !== 'Failed';
 
 export interface ClusterStateDeps extends TenantWorkDeps {
   readonly clock: Clock;
@@ -79,7 +80,14 @@ export function readClusterState(deps: ClusterStateDeps): ClusterState {
       isPresent: voters.includes(id),
     })),
     nodes: replica.list(NODES),
-    scanPods: (work) => tenants.scan(lists, ({ pods }, namespace) => work(pods.filter(hasNotEnded), namespace)),
+    scanPods: (work) =>
+      tenants.scan(lists, ({ pods }, namespace) =>
+        work(
+          pods.filter((pod) => !hasEnded(pod)),
+          namespace,
+          pods,
+        ),
+      ),
     volumes: replica.list(PERSISTENTVOLUMES).map((volume) => ({
       volume,
       lease: leaseOf(volume),

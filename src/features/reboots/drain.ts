@@ -8,7 +8,7 @@ import { controllerOf, keyOf, splitKey, type Stored } from '../../api/object.js'
 import { isReplaceable } from '../../api/placement/move.js';
 import { isReady } from '../../api/readiness.js';
 import { toleratesCordon } from '../../api/placement/taints.js';
-import { belongsToNode, type DrainProgress, type NodeDrain } from '../../api/skein/drains.js';
+import { belongsToNode, hasEnded, type DrainProgress, type NodeDrain } from '../../api/skein/drains.js';
 import type { ReplicaSet } from '../../api/types/apps-v1.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { replicasOf, type ClusterState } from './cluster-state.js';
@@ -96,7 +96,15 @@ export function planNodeDrain(
   const check = checkDrain(cluster, node);
   const elapsedMs = cluster.nowMs - wish.sinceMs;
   const drain = planDrain(cluster, check, { ...memory, node, elapsedMs, allowDowntime: wish.isForced, wish });
-  const waits = [...drain.waitingFor, ...drain.skipped.map((name) => `the pods of namespace ${name} to be checked`)];
+  // A deleted pod ends before its node has unmounted its volumes. After that, its grace period is 0.
+  const isUnmounting = (pod: Pod) =>
+    pod.spec?.nodeName === node && hasEnded(pod) && !belongsToNode(pod) && pod.metadata.deletionGracePeriodSeconds;
+  const unmounting = cluster.scanPods((_, __, all) => all.filter(isUnmounting)).results;
+  const waits = [
+    ...drain.waitingFor,
+    ...unmounting.map((pod) => `pod ${keyOf(pod)} to stop`),
+    ...drain.skipped.map((name) => `the pods of namespace ${name} to be checked`),
+  ];
   const stuck: string[] = [];
   for (const pod of drain.staying) {
     const bound = (why: string) => claimsOf(pod).find((claim) => check.boundClaims.get(claim) === why);

@@ -31,6 +31,16 @@ describe('the drain that a Node asks for', () => {
     assert.deepEqual(plan({ pods }), ['', 'Draining', 'pod ns/bare to stop']);
   });
 
+  it('waits until the node has cleaned up after a deleted pod, but not for a finalizer or a finished pod', () => {
+    const ended = (metadata: object) => ({
+      pods: [{ ...BARE, metadata: { ...BARE.metadata, ...metadata }, status: { phase: 'Failed' as const } }],
+    });
+    const deleted = (deletionGracePeriodSeconds: number) =>
+      ended({ deletionTimestamp: 'soon', deletionGracePeriodSeconds });
+    assert.deepEqual(plan(deleted(30)), ['', 'Draining', 'pod ns/bare to stop']);
+    for (const state of [deleted(0), ended({})]) assert.deepEqual(plan(state), ['', 'PodsGone']);
+  });
+
   it('says why each pod stays, and evicts it only when it is forced', () => {
     const tolerant = { ...DB, spec: { nodeName: 'a', containers: [], tolerations: [{ operator: 'Exists' as const }] } };
     for (const [state, why] of [

@@ -1,5 +1,6 @@
 /** Small states of a cluster, for the pure parts of reboots. */
 import type { Stored } from '../../../../src/api/object.js';
+import { hasEnded } from '../../../../src/api/skein/drains.js';
 import { BEHIND, COPIES, SKEIN_DRIVER } from '../../../../src/api/storage/claims.js';
 import type { Node, Pod } from '../../../../src/api/types/core-v1.js';
 import { silentLogger } from '../../../../src/base/log.js';
@@ -72,7 +73,11 @@ export const cluster = ({ pods = [], ...changes }: State = {}): ClusterState => 
   nodes: [node('a'), node('b'), node('c')],
   scanPods: (work) =>
     new TenantWork({ log: silentLogger }, 'reboots').scan({ own: sealed<Stored<Pod>>(pods) }, ({ own }, name) =>
-      work(own, name),
+      work(
+        own.filter((one) => !hasEnded(one)),
+        name,
+        own,
+      ),
     ),
   volumes: [],
   ...replicas(2),
