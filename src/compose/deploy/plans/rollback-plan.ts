@@ -17,6 +17,7 @@ import { containersOf, hasFailed, isData, serviceOf, storageOf, templateOf, type
 import { dataPathsOf, homesOf, tiedNodesOf } from '../observation/machines.js';
 import { isWorkload } from '../project-client.js';
 import { isSameTemplate, type RecordedService, type Version } from '../versions/versions.js';
+import { LOCALHOST_PORTS } from '../../../api/skein/docker-annotations.js';
 
 /** The digest under which the registry of `image` has the image with this id, if the id says so; or the engine's id. */
 function digestOf(image: string, id = ''): string | undefined {
@@ -110,11 +111,15 @@ export function withoutRiskyJobs(version: Version, existing: readonly KubeObject
 
 /**
  * Whether the project differs from the version that these changes would restore. A Job that has failed and a changed
- * number of replicas do not count, because they need no `up`. Nor do variables and files that nothing uses.
+ * number of replicas do not count, because they need no `up`. Nor do variables and files that nothing uses, or the
+ * ports at localhost, which admission takes from a Service once the project has a grant.
  */
 export const differs = ({ changed, obsolete }: Changes): boolean =>
   obsolete.some((one) => !isData(one)) ||
-  [...changed.values()].some(({ live, fields }) => !live || fields.some(({ path }) => path !== 'spec.replicas'));
+  [...changed.values()].some(
+    ({ live, fields }) =>
+      !live || fields.some(({ path }) => path !== 'spec.replicas' && !path.endsWith(LOCALHOST_PORTS)),
+  );
 
 /**
  * Why a service must not return to its earlier machine: it would see its host paths as they were when it left.
