@@ -58,7 +58,7 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   ],
   'POST sessions': ['a 12-hour token for the user of the client certificate', 'any user with a certificate'],
   'GET problems': [
-    'what is wrong, with cause and remedy; `?namespace=` leaves out the other namespaces',
+    'what is wrong, with cause and remedy, and whether this peer lacks a majority; `?namespace=` leaves out the other namespaces',
     'any user, for the objects that they may list',
   ],
   'GET status': ['peers, roles and warnings'],
@@ -92,6 +92,10 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'POST project-data/*': [
     "`project-data/NAMESPACE/ACTION` lists, takes, drops, copies, compares with or rewinds to [points](../storage/rewind.md), and lists or restores the namespace's entries of the trash",
     "on the namespace's `persistentvolumeclaims`: `list` for `points` and `trash`, `patch` for `take` and `changed`, and `delete` for `rewind`, `copy`, `drop` and `restore`",
+  ],
+  'GET project-facts': [
+    "`?namespace=` and `?project=`. The certificates of a project's host names, and the copies and last backups of its volumes",
+    '`list` on Projects in that namespace',
   ],
   'GET own-namespaces': ['the namespaces in which the caller may list Deployments', 'any user'],
   'GET outdated': [

@@ -1,5 +1,6 @@
 /** How the dashboard has a peer run a command on a Compose project (ADR 79). */
 import type { PointCause } from '../storage/points.js';
+import type { VolumeSummary } from '../summaries/volumes.js';
 
 /** `POST /skein/v1/projects/NAMESPACE/PROJECT/COMMAND` answers with one {@link ProjectMessage} on each line. */
 export const PROJECT_COMMANDS = ['restart', 'stop', 'start', 'rollback', 'rollbackData', 'rewind', 'update'] as const;
@@ -34,6 +35,8 @@ export interface VersionSummary {
   readonly of?: number | undefined;
   /** The reason, and the last lines of the log. Only for a user who may read the project's Secrets. */
   readonly failure?: string | undefined;
+  /** How it differs from the last one before it that worked, as in the plan of `up`. For the same users. */
+  readonly changes?: string | undefined;
   /** No later one has stayed. */
   readonly isDeployed: boolean;
   /** A point has the data as this version left it. */
@@ -63,3 +66,19 @@ export type ProjectMessage =
 
 /** Answers with `{items: string[]}`: the namespaces in which the caller may list Deployments. */
 export const OWN_NAMESPACES_PATH = '/skein/v1/own-namespaces';
+
+/** `GET` with `?namespace=` and `?project=`, the value of its label, answers with {@link ProjectFacts}. */
+export const PROJECT_FACTS_PATH = '/skein/v1/project-facts';
+
+export interface HostCertificate {
+  readonly host: string;
+  /** Absent if the host's Secret has no certificate for that name. */
+  readonly certificate?: { readonly issuer: string; readonly untilMs: number } | undefined;
+}
+
+/** What a project's users need to know from objects that they may not read. */
+export interface ProjectFacts {
+  /** The host names that are served with HTTPS. */
+  readonly hosts: readonly HostCertificate[];
+  readonly volumes: readonly Pick<VolumeSummary, 'name' | 'state' | 'tone' | 'node' | 'copies' | 'backup'>[];
+}

@@ -158,7 +158,7 @@ export function volumeSummaries(sources: VolumeSources, only = ''): VolumeSummar
     .sort((a, b) => compareText(a.namespace, b.namespace) || compareText(a.name, b.name));
 }
 
-export function copiesText({ copies }: VolumeSummary, ageOf: (timeMs: number) => string): string {
+export function copiesText({ copies }: Pick<VolumeSummary, 'copies'>, ageOf: (timeMs: number) => string): string {
   if (!copies) return '-';
   const texts = copies.map(({ node, isCurrent, copiedAtMs }) => {
     if (copiedAtMs === undefined) return `${node} (${isCurrent ? 'current' : 'outdated'})`;

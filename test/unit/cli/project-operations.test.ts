@@ -338,6 +338,11 @@ describe("a project's operation", function () {
       ],
     );
     assert.match((await versions())[0].failure, /timed out/);
+    assert.equal(shown.versions[0].changes, undefined);
+    assert.match(
+      (await versions())[0].changes,
+      /^update deployment\/api\n +~ containers\[0\]\.image: "api:1.*" -> "api:2/,
+    );
   });
 
   it('is not needed for the status of a Project that a migration has made', async () => {

@@ -92,6 +92,11 @@ function differences(old: unknown, now: unknown, path: string): ShownField[] {
   );
 }
 
+export function changedFields(old: KubeObject, now: KubeObject): ShownField[] {
+  const compared = ({ metadata, spec }: KubeObject) => ({ metadata: { annotations: settingsIn(metadata) }, spec });
+  return differences(compared(old), compared(now), '');
+}
+
 /** A claim without a volume cannot be changed, only made again. */
 export function isOutdatedClaim(wanted: KubeObject, live: KubeObject): boolean {
   const essence = (claim: PersistentVolumeClaim) => [
@@ -148,11 +153,7 @@ export async function planChanges(
       await client.validate(object, scratch);
       changed.set(identity, { wanted: object, live, fields: [] });
     } else if (!isData(object) && object.kind !== 'Job') {
-      const compared = ({ metadata, spec }: KubeObject) => ({
-        metadata: { annotations: settingsIn(metadata) },
-        spec,
-      });
-      const fields = differences(compared(live), compared(await client.apply(object, true)), '');
+      const fields = changedFields(live, await client.apply(object, true));
       if (fields.length > 0 || !isOwn) changed.set(identity, { wanted: object, live, fields });
     }
   });

@@ -21,9 +21,9 @@ export function historyOf(
   const deployed = history.find(({ outcome }) => outcome !== 'Undone');
   return {
     versions: history.map((entry) => {
-      const { number, time, outcome = 'Deployed', author, commit, subject, of, failure, services } = entry;
+      const { number, time, outcome = 'Deployed', author, commit, subject, of, failure, changes, services } = entry;
       const facts = { isDeployed: entry === deployed, hasData: hasDataOf(history, entry, claims) };
-      return { number, time, outcome, author, commit, subject, of, failure, services, ...facts };
+      return { number, time, outcome, author, commit, subject, of, failure, changes, services, ...facts };
     }),
     points: [...Map.groupBy(points, ({ atMs }) => atMs).values()].flatMap(([first, ...rest]) =>
       first ? { atMs: first.atMs, cause: first.cause, volumes: [first, ...rest].map(({ claim }) => claim) } : [],

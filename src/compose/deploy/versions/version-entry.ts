@@ -15,6 +15,8 @@ export const summarySchema = z.object({
   /** The point from just before it, and the mark of the version that ran on that data. */
   point: z.object({ atMs: z.number().min(0).max(8e15), version: z.string() }).optional(),
   failure: z.string().optional(),
+  /** From the last version that worked. */
+  changes: z.string().optional(),
   services: z.array(z.object({ name: z.string(), images: z.array(z.string()) })),
 });
 

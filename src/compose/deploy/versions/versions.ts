@@ -34,6 +34,7 @@ import { parseNote } from '../../translate/names.js';
 import type { Deployed, DeployWork } from '../operation/order.js';
 import type { OperationSession, Session } from '../session.js';
 import { hasWorked, summarySchema, type Entry, type Summary } from './version-entry.js';
+import { versionChanges } from './version-changes.js';
 
 export const KEPT_VERSIONS = 10;
 /** However many failures follow them. */
@@ -261,6 +262,7 @@ export async function recordVersion(session: OperationSession, change: Change, e
       of: change.of,
       point: end.point ?? undefined,
       failure: end.failure?.slice(0, MAX_FAILURE_CHARS),
+      changes: last && versionChanges(last, version),
       services: imagesOf(version.services),
     };
     const number = (history[0]?.number ?? 0) + 1;

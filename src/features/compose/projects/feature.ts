@@ -2,9 +2,9 @@
 import type { Clock } from '../../../base/clock.js';
 import { ServiceGroup, type Service } from '../../../base/lifecycle.js';
 import type { Random } from '../../../base/random.js';
-import { notFoundPath } from '../../../api/errors.js';
+import { badRequest, notFoundPath } from '../../../api/errors.js';
 import { CUSTOMRESOURCEDEFINITIONS, DEPLOYMENTS, SECRETS, type ResourceRef } from '../../../api/resource.js';
-import { PROJECT_COMMANDS } from '../../../api/skein/project-commands.js';
+import { PROJECT_COMMANDS, PROJECT_FACTS_PATH } from '../../../api/skein/project-commands.js';
 import {
   MAX_OPERATION_BYTES,
   OPERATION_CALLS,
@@ -25,6 +25,7 @@ import { majorityState } from '../../../cluster/majority-state.js';
 import type { Replica } from '../../../store/replication/replica.js';
 import { ownApi, type ConnectAs, type Keys } from './own-api.js';
 import { ownNamespacesRoute } from './own-namespaces.js';
+import { json } from '../../../control/apiserver/http/admin-routes.js';
 
 export interface ProjectsDeps {
   readonly client: Client;
@@ -53,6 +54,21 @@ function targetOf(url: URL): Target | undefined {
   return call === 'history' ? targetIn(namespace, 'list', PROJECTS) : targetIn(namespace, 'patch', DEPLOYMENTS);
 }
 
+function factsRoute({ client }: ProjectsDeps): Route {
+  const namespaceOf = ({ searchParams }: URL) => searchParams.get('namespace') ?? '';
+  return {
+    methods: ['GET'],
+    path: PROJECT_FACTS_PATH,
+    access: (url) => targetIn(namespaceOf(url), 'list', PROJECTS),
+    body: 'none',
+    deadlineMs: 60_000,
+    serve: json(async ({ url }) => {
+      if (dns1123Label(namespaceOf(url)).length > 0) throw badRequest('namespace must be the name of a namespace');
+      return (await import('./facts.js')).projectFacts(client, namespaceOf(url), url.searchParams.get('project') ?? '');
+    }),
+  };
+}
+
 export function projectRoutes(deps: ProjectsDeps): Route[] {
   async function serve(asked: RouteCall): Promise<void> {
     const { request, response, url, body, user, isAllowed } = asked;
@@ -70,6 +86,7 @@ export function projectRoutes(deps: ProjectsDeps): Route[] {
   return [
     { methods: ['POST'], path, access: targetOf, body, deadlineMs: 'none', longRunning: true, serve },
     ownNamespacesRoute(deps),
+    factsRoute(deps),
   ];
 }
 

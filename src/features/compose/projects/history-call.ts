@@ -28,6 +28,7 @@ export async function history(caller: RoutedCaller): Promise<ProjectHistory> {
     ...one,
     isDeployed: one.isDeployed && !isRemoved,
     failure: caller.mayReadSecrets ? one.failure : undefined,
+    changes: caller.mayReadSecrets ? one.changes : undefined,
   }));
   return { ...rest, versions: shown };
 }
