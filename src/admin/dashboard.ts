@@ -61,7 +61,13 @@ function dashboardPeers(membership: MembershipView): DashboardPeer[] {
   });
 }
 
-/** The same for other clients. Those that live come first, because only some are passed on. */
+/** The page on this peer. */
+export function dashboardUrl(membership: MembershipView): string | undefined {
+  const own = dashboardPeers(membership).find(({ name }) => name === membership.self.name);
+  return own && own.url + DASHBOARD_PATH;
+}
+
+/** The peers for other clients. Those that live come first, because only some are passed on. */
 export function clientPeers(cluster: string, membership: MembershipView): Peers {
   const dead = new Set(membership.members().flatMap(({ name, liveness }) => (liveness === 'dead' ? name : [])));
   const peers = dashboardPeers(membership).toSorted((a, b) => Number(dead.has(a.name)) - Number(dead.has(b.name)));

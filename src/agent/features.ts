@@ -24,6 +24,7 @@ import type { Peer } from './peer.js';
 import { createJobs } from '../features/jobs/feature.js';
 import { createUsage } from '../features/usage/feature.js';
 import { createImages } from '../features/images/feature.js';
+import { dashboardUrl } from '../admin/dashboard.js';
 
 export type PeerFeatures = ReturnType<typeof createFeatures>;
 
@@ -71,7 +72,8 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
   const { connectAs, ...projects } = createProjects({ ...base, client, replica, server, keyring });
   const warnings = (): PeerWarnings[] => [...coreWarnings(peer), ...all.warnings()];
   const { problems, ...noticed } = createPeerProblems(base, peer, warnings);
-  const alerts = createAlerts({ ...base, replica, problems, fresh: () => reads.fresh(undefined), nodeName, clusterId });
+  const origin = { nodeName, clusterId, dashboard: () => dashboardUrl(mesh.membership) };
+  const alerts = createAlerts({ ...base, ...origin, replica, problems, fresh: () => reads.fresh(undefined) });
   const builds = createBuilds(servers.calls, replica, { ...base, connectAs, dataDir });
   const migrations = createMigrations({ ...base, client, replica, dataDir, isNew: peer.newCluster !== undefined });
   const parts = { ...base, client, servers, calls: servers.calls, connectAs };

@@ -1,6 +1,7 @@
 /** Where alerts keep their receivers and their state, and what their routes answer. */
 import type { Stored } from '../object.js';
 import type { Secret } from '../types/core-v1.js';
+import type { Subject } from '../problems/problem.js';
 
 export const ALERTS_PATH = '/skein/v1/alerts';
 
@@ -31,6 +32,7 @@ export interface ReceiverStatus {
 }
 
 export interface FiringAlert {
+  readonly about: Subject;
   readonly title: string;
   readonly severity: string;
   readonly sinceMs: number;

@@ -21,6 +21,8 @@ export interface AlertsDeps extends Pick<ComponentBase, 'clock' | 'log'> {
   readonly fresh: () => Promise<unknown>;
   readonly nodeName: string;
   readonly clusterId: string;
+  /** The URL of the dashboard on this peer, for the link in messages. */
+  readonly dashboard?: () => string | undefined;
   /** The simulator's replacement for the network. */
   readonly transport?: Transport;
 }

@@ -21,7 +21,7 @@ export function alertsStatus(store: AlertStore): AlertsStatus {
     })),
     firing: ((record && ledgerIn(record))?.open ?? [])
       .filter(hasFired)
-      .map(({ title, severity, sinceMs }) => ({ title, severity, sinceMs })),
+      .map(({ about, title, severity, sinceMs }) => ({ about, title, severity, sinceMs })),
   };
 }
 

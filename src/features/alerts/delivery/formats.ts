@@ -35,7 +35,8 @@ const CUT = '… `skein alerts list` shows all that fires.';
  * any, so that a long item hides no other.
  */
 export function textOf(message: Message, maxBytes: number, escape = (line: string) => line): string {
-  const footer = escape(`Sent by ${message.nodeName} of cluster ${message.clusterId}.`);
+  const link = message.link ? ` Dashboard: ${message.link}` : '';
+  const footer = escape(`Sent by ${message.nodeName} of cluster ${message.clusterId}.${link}`);
   const blocks = message.items.map((item) => ({ lines: linesOf(item).map(escape), shown: [] as string[] }));
   let left = maxBytes - Buffer.byteLength(footer + escape(CUT)) - 2;
   const show = (shown: string[], line: string) => {
@@ -100,7 +101,7 @@ function alertmanager(message: Message, { name, cluster }: Receiver) {
     groupLabels,
     commonLabels: common(alerts.map(({ labels }) => labels)),
     commonAnnotations: common(alerts.map(({ annotations }) => annotations)),
-    externalURL: '',
+    externalURL: message.link ?? '',
     alerts,
   };
 }
@@ -149,7 +150,8 @@ export function requestOf(message: Message, receiver: Receiver): { readonly url:
       root.pathname = url.pathname.slice(0, -topicOf(url).length);
       const isUrgent = message.items[0]?.status === 'firing' && message.items[0].severity === 'critical';
       const [title, text] = [subjectOf(message, receiver), textOf(message, MAX_BYTES.ntfy)];
-      return { url: root, body: { topic: topicOf(url), title, message: text, priority: isUrgent ? 4 : 3 } };
+      const body = { topic: topicOf(url), title, message: text, priority: isUrgent ? 4 : 3 };
+      return { url: root, body: { ...body, ...(message.link && { click: message.link }) } };
     }
     case 'heartbeat':
     case 'smtp':

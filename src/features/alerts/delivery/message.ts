@@ -16,13 +16,18 @@ export interface Origin {
   /** The peer that sends the message. */
   readonly nodeName: string;
   readonly clusterId: string;
+  /** The URL of the dashboard on that peer, if it has an address. */
+  readonly dashboard?: (() => string | undefined) | undefined;
 }
 
-export interface Message extends Origin {
+export interface Message extends Omit<Origin, 'dashboard'> {
+  readonly link?: string | undefined;
   readonly group: string;
   /** What the receiver does not know yet comes first. */
   readonly items: readonly Item[];
 }
+
+const sentBy = ({ nodeName, clusterId, dashboard }: Origin) => ({ nodeName, clusterId, link: dashboard?.() });
 
 export function messageOf(batch: Batch, details: ReadonlyMap<string, Problem>, origin: Origin): Message {
   const itemOf = (alert: Alert, status: Item['status']): Item => {
@@ -38,12 +43,11 @@ export function messageOf(batch: Batch, details: ReadonlyMap<string, Problem>, o
   for (const { key } of firing) ends.delete(key);
   const resolved = [...ends.values()].map((alert) => itemOf(alert, 'resolved'));
   const items = batch.hasNews ? [...firing, ...resolved] : [...resolved, ...firing];
-  return { nodeName: origin.nodeName, clusterId: origin.clusterId, group: batch.group, items };
+  return { ...sentBy(origin), group: batch.group, items };
 }
 
-export const testMessage = ({ nodeName, clusterId }: Origin, nowMs: number): Message => ({
-  nodeName,
-  clusterId,
+export const testMessage = (origin: Origin, nowMs: number): Message => ({
+  ...sentBy(origin),
   group: 'test',
   items: [
     {
