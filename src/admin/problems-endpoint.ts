@@ -15,6 +15,7 @@ import {
 } from '../api/resource.js';
 import { ADMIN_ROOT } from '../control/apiserver/http/admin-routes.js';
 import type { RouteCall } from '../control/apiserver/http/routes.js';
+import { MAJORITY_LOST } from '../api/problems/machines.js';
 
 const MAX_LISTED = 500;
 
@@ -54,5 +55,6 @@ export function answerProblems(
     message: !one.about.namespace || mayList(EVENTS, one.about.namespace) ? one.message : undefined,
     dependsOn: undefined,
   }));
-  return { items, omitted: visible.length - items.length };
+  const lacksMajority = all.some(({ rule }) => rule === MAJORITY_LOST);
+  return { items, omitted: visible.length - items.length, ...(lacksMajority && { lacksMajority }) };
 }

@@ -34,6 +34,10 @@ export interface App {
   readonly dialogue: Dialogue;
   /** The namespace that lists are limited to; empty: all. */
   readonly namespace: Signal<string>;
+  /** The namespaces of a user who may not list them all. For that user, "all" means these. */
+  readonly ownNamespaces: Signal<readonly string[] | undefined>;
+  /** The collections that show what they last read, because the peer fails to say more. */
+  readonly outdated: Signal<ReadonlyMap<object, Error>>;
   /** What is being written on the page that applies manifests. */
   readonly draft: Signal<string>;
   /** The draft as the user has opened it with Edit, or empty. */
@@ -41,8 +45,6 @@ export interface App {
   /** The time of day, each second. */
   readonly nowMs: Signal<number>;
   collection<T extends KubeObject>(kind: KindOf<T>, namespace: string, query?: string): Collection<T>;
-  /** Forgets what the last user saw. */
-  forget(): void;
 }
 
 export function createApp(): App {
@@ -58,12 +60,29 @@ export function createApp(): App {
   const namespace = signal(sessionStorage.getItem(NAMESPACE) ?? '');
   namespace.subscribe((name) => sessionStorage.setItem(NAMESPACE, name));
   const collections = new Map<string, Collection<KubeObject>>();
+  const ownNamespaces = signal<readonly string[] | undefined>(undefined);
+  const outdated = signal<ReadonlyMap<object, Error>>(new Map());
+  const usage = new Usage(api, clock, ownNamespaces);
+  // Nothing that one user saw stays for the next.
+  let session = api.session.value;
+  api.session.subscribe((next) => {
+    if (next === session) return;
+    session = next;
+    for (const collection of collections.values()) collection.end();
+    collections.clear();
+    draft.value = opened.value = namespace.value = '';
+    ownNamespaces.value = undefined;
+    api.warnings.value = [];
+    for (const part of [dialogue, cluster, usage]) part.forget();
+  });
   return {
     clock,
     link,
     api,
     router,
-    usage: new Usage(api, clock),
+    usage,
+    ownNamespaces,
+    outdated,
     cluster,
     discovery: new Discovery(api, () => clock.nowMs()),
     dialogue,
@@ -72,19 +91,13 @@ export function createApp(): App {
     opened,
     nowMs,
     collection<T extends KubeObject>(kind: KindOf<T>, namespace: string, query = '') {
-      const path = pathOf(kind, namespace);
-      const key = `${path}?${query}`;
+      const own = kind.namespaced && namespace === '' ? (ownNamespaces.value ?? []) : [];
+      const paths = (own.length > 0 ? own : [namespace]).map((one) => pathOf(kind, one));
+      const key = `${paths.join()}?${query}`;
       let present = collections.get(key);
-      if (!present) collections.set(key, (present = new Collection<KubeObject>({ api, clock }, path, query)));
+      if (!present)
+        collections.set(key, (present = new Collection<KubeObject>({ api, clock, outdated }, paths, query)));
       return present as unknown as Collection<T>;
-    },
-    forget: () => {
-      for (const collection of collections.values()) collection.end();
-      collections.clear();
-      draft.value = opened.value = '';
-      dialogue.question.value?.answer(false);
-      namespace.value = '';
-      cluster.forget();
     },
   };
 }

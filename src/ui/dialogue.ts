@@ -25,6 +25,7 @@ export class Dialogue {
   readonly question = signal<Question | undefined>(undefined);
   readonly notices = signal<readonly Notice[]>([]);
   private count = 0;
+  private session = 0;
 
   constructor(private readonly clock: PageClock) {}
 
@@ -36,6 +37,13 @@ export class Dialogue {
       };
       this.question.value = { title, text, plan, yes, answer };
     });
+  }
+
+  /** Nothing that one user was asked or told is shown to the next. */
+  forget(): void {
+    this.session++;
+    this.question.peek()?.answer(false);
+    this.notices.value = [];
   }
 
   tell(text: string, failed = false): void {
@@ -50,12 +58,13 @@ export class Dialogue {
 
   /** Runs an action and shows its result. Resolves with whether it succeeded. */
   async act(done: string, run: () => Promise<unknown>): Promise<boolean> {
+    const { session } = this;
     try {
       await run();
-      this.tell(done);
+      if (session === this.session) this.tell(done);
       return true;
     } catch (error) {
-      this.tell(error instanceof Error ? error.message : String(error), true);
+      if (session === this.session) this.tell(error instanceof Error ? error.message : String(error), true);
       return false;
     }
   }

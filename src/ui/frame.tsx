@@ -1,13 +1,17 @@
 /** What is around every view: where to go, which namespace, which peer, who. */
 import type { ComponentChildren, JSX } from 'preact';
-import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
 import { useApp, useObjects } from './app.js';
-import { NAMESPACES } from './kinds.js';
-import { homeOf } from './model/token.js';
+import { NAMESPACES, NODES } from './kinds.js';
+
 import { Asked, Notices } from './parts/dialogue.js';
 import { Mark } from './parts/mark.js';
 import { useProblems } from './problems.js';
-import { useOwnNamespaces } from './own-namespaces.js';
+import { useScope } from './own-namespaces.js';
+import { useAllowed, useMayApply, useMayGet } from './parts/use-allowed.js';
+import { ALERTS_PATH } from '../api/alerts/objects.js';
+import { CONFLICTS_PATH } from '../api/skein/conflicts.js';
+import { small } from './parts/screen.js';
 
 export interface Door {
   readonly path: string;
@@ -21,7 +25,9 @@ export function Frame({
   readonly doors: readonly Door[];
   readonly children: ComponentChildren;
 }): JSX.Element {
-  const { router, api, link } = useApp();
+  const { router, api, link, dialogue } = useApp();
+  const isScopeKnown = useScope();
+  const open = useOpenDoors();
   const cluster = link.cluster.value;
   const { parts } = router.place.value;
   const [here = ''] = parts;
@@ -35,6 +41,8 @@ export function Frame({
   const first = useRef(true);
   useLayoutEffect(() => {
     if (!first.current) {
+      // The question was about the last place.
+      dialogue.question.peek()?.answer(false);
       scrollTo(0, router.top);
       // What had the focus may have gone with the last place.
       if (document.activeElement === document.body) main.current?.focus({ preventScroll: true });
@@ -58,14 +66,16 @@ export function Frame({
           <Mark /> <span class="cluster-name">{cluster}</span>
         </a>
         <div class="doors">
-          {doors.map(({ path, title }) => (
-            <a key={path} href={`#/${path}`} aria-current={here === path ? 'page' : undefined}>
-              {title}
-              {path === '' && found.length > 0 ? (
-                <Badge count={found.length + omitted} bad={found.some(({ severity }) => severity === 'critical')} />
-              ) : undefined}
-            </a>
-          ))}
+          {doors
+            .filter(({ path }) => open[path] ?? true)
+            .map(({ path, title }) => (
+              <a key={path} href={`#/${path}`} aria-current={here === path ? 'page' : undefined}>
+                {title}
+                {path === '' && found.length > 0 ? (
+                  <Badge count={found.length + omitted} bad={found.some(({ severity }) => severity === 'critical')} />
+                ) : undefined}
+              </a>
+            ))}
         </div>
         <div class="foot">
           <Namespaces />
@@ -77,12 +87,34 @@ export function Frame({
       </nav>
       <main id="main" tabIndex={-1} ref={main}>
         <Silence />
-        {children}
+        <Outdated />
+        {isScopeKnown ? children : <div class="empty">Loading …</div>}
       </main>
       <Asked />
       <Notices />
     </div>
   );
+}
+
+/** The views that not every user may see. */
+function useOpenDoors(): Readonly<Record<string, boolean>> {
+  const { namespace, ownNamespaces } = useApp();
+  return {
+    nodes: useAllowed('list', NODES) === true,
+    cluster: useMayGet('/skein/v1/status') === true,
+    alerts: useMayGet(ALERTS_PATH) === true,
+    conflicts: useMayGet(CONFLICTS_PATH) === true,
+    apply: useMayApply(namespace.value || (ownNamespaces.value?.[0] ?? 'default')) === true,
+  };
+}
+
+function Outdated(): JSX.Element | null {
+  const [failure] = useApp().outdated.value.values();
+  return failure ? (
+    <p class="notice" role="alert">
+      What you see may be old: {failure.message}
+    </p>
+  ) : null;
 }
 
 const Badge = ({ count, bad }: { readonly count: number; readonly bad: boolean }): JSX.Element => (
@@ -93,18 +125,12 @@ const Badge = ({ count, bad }: { readonly count: number; readonly bad: boolean }
 );
 
 function Namespaces(): JSX.Element {
-  const { namespace, api, router } = useApp();
-  // `skein ui` names the namespace of its context.
-  const [linked] = useState(router.place.peek().query.get('namespace'));
+  const { namespace, ownNamespaces } = useApp();
   const found = useObjects(NAMESPACES);
   const names = found.all.value.map(({ metadata }) => metadata.name).toSorted();
-  // A user who may list neither namespaces nor workloads has to know the name; a ServiceAccount mostly sees its own.
-  const forbidden = found.failure.value?.code === 403 && names.length === 0;
-  const own = useOwnNamespaces();
-  useEffect(() => {
-    if (own && namespace.value === '') namespace.value = linked ?? own[0] ?? homeOf(api.token.value) ?? '';
-  }, [own !== undefined]);
-  if (forbidden && !own?.length)
+  const own = ownNamespaces.value;
+  // A user who may list neither namespaces nor workloads has to know the name.
+  if (own?.length === 0)
     return (
       <input
         aria-label="Namespace"
@@ -123,7 +149,7 @@ function Namespaces(): JSX.Element {
       value={namespace.value}
       onChange={({ currentTarget }) => (namespace.value = currentTarget.value)}
     >
-      {forbidden ? undefined : <option value="">All namespaces</option>}
+      {own?.length === 1 ? undefined : <option value="">{small.value ? 'All' : 'All namespaces'}</option>}
       {known.map((name) => (
         <option key={name} value={name}>
           {name}
@@ -158,18 +184,26 @@ function PeerInUse(): JSX.Element {
  */
 function Silence(): JSX.Element | null {
   const { link, api, router } = useApp();
-  if (link.silentSinceMs.value === undefined) return null;
+  const lacksMajority = useProblems().value?.lacksMajority;
+  const isSilent = link.silentSinceMs.value !== undefined;
+  if (!isSilent && !lacksMajority) return null;
   const { parts } = router.place.value;
   const rest = `#token=${encodeURIComponent(api.token.value ?? '')}&/${parts.map(encodeURIComponent).join('/')}`;
+  const here = link.current.value.name;
+  const others = link.peers.value.filter(({ name }) => name !== here);
   return (
     <div class="notice bad" role="alert">
-      No peer answers this page; what you see may be old. Open it at{' '}
-      {link.peers.value.flatMap(({ name, url }, at) => [
+      {isSilent
+        ? 'No peer answers this page; what you see may be old.'
+        : `${here} reaches no majority of the peers, so what looks down here may be running.`}
+      {others.length > 0 ? ' Open this page at ' : undefined}
+      {others.flatMap(({ name, url }, at) => [
         at > 0 ? ', ' : '',
         <a key={url} href={`${url}/ui/${rest}`}>
           {name}
         </a>,
       ])}
+      {others.length > 0 ? ". The browser may first ask you to trust that peer's certificate." : undefined}
     </div>
   );
 }

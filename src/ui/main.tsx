@@ -1,4 +1,3 @@
-import { effect } from '@preact/signals';
 import { render, type JSX } from 'preact';
 import { AppProvider, createApp, useApp } from './app.js';
 import { Frame, type Door } from './frame.js';
@@ -76,7 +75,7 @@ function Page(): JSX.Element {
   if (api.token.value === undefined) return <SignIn />;
   const { parts } = router.place.value;
   return (
-    <ProblemsProvider>
+    <ProblemsProvider key={api.session.value}>
       <Frame doors={DOORS}>
         <div key={parts.join('/')}>{viewOf(parts)}</div>
       </Frame>
@@ -90,9 +89,6 @@ app.clock.timer(LOAD_ALL_MS, () => void loadAll().catch(() => undefined));
 app.link.start();
 app.usage.start();
 app.cluster.start();
-effect(() => {
-  if (app.api.token.value === undefined) app.forget();
-});
 render(
   <AppProvider value={app}>
     <Page />

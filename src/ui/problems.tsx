@@ -1,7 +1,7 @@
 /** The peer's list of problems, which `skein status` and alerts show too. The page adds none and drops none. */
 import { createContext, type ComponentChildren, type JSX } from 'preact';
 import { useContext } from 'preact/hooks';
-import { PROBLEMS_PATH, type ProblemList, type Problem } from '../api/problems/problem.js';
+import { PROBLEMS_PATH, type ProblemList, type Subject, type Problem } from '../api/problems/problem.js';
 import { useApp } from './app.js';
 import { usePolled, type Polled } from './parts/use-polled.js';
 
@@ -17,13 +17,22 @@ export function ProblemsProvider({ children }: { readonly children: ComponentChi
 
 export const useProblems = (): Polled<ProblemList> => useContext(Context);
 
-/** For the page of one object, whichever namespace the lists are limited to. */
-export function useProblemsIn(namespace: string): readonly Problem[] {
+/** For the page of one object, whichever namespace the lists are limited to. Empty means all. */
+export function useProblemsIn(namespace: string): Polled<readonly Problem[]> {
   const isListed = ['', namespace].includes(useApp().namespace.value);
   const own = usePolled<ProblemList>(
     isListed ? undefined : `${PROBLEMS_PATH}?${new URLSearchParams({ namespace })}`,
     EVERY_MS,
   );
   const listed = useProblems();
-  return ((isListed ? listed : own).value?.items ?? []).filter(({ about }) => about.namespace === namespace);
+  const { value, failure } = isListed ? listed : own;
+  if (!value) return failure ? { failure } : {};
+  return { value: value.items.filter(({ about }) => namespace === '' || about.namespace === namespace) };
 }
+
+export const isAbout = ({ about }: Problem, { kind, namespace, name }: Subject): boolean =>
+  about.kind === kind && about.namespace === namespace && about.name === name;
+
+/** A pod that crashes is ready between its restarts, so only the problems tell that its workload fails. */
+export const isFailing = (problems: readonly Problem[] | undefined, subject: Subject): boolean =>
+  problems?.some((one) => one.severity === 'critical' && isAbout(one, subject)) ?? false;

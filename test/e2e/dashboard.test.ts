@@ -451,7 +451,7 @@ data: { tea: black }`);
     await button('Apply').waitFor();
     await api.patch(path, { data: { salt: 'theirs' } });
     await button('Apply').click();
-    await page.getByText(/ConfigMap prices: .*conflict/).waitFor();
+    await page.getByText('ConfigMap prices: someone else has changed it').waitFor();
     assert.equal((await api.get(path)).data.salt, 'theirs');
   });
 
@@ -473,7 +473,7 @@ data: { tea: black }`);
       .waitFor();
     await assertAccessible(phone.page, 'Pods on a dark phone');
     assert.equal(await phone.page.evaluate('document.documentElement.scrollWidth'), 390, 'nothing sticks out');
-    await phone.page.getByRole('link', { name: 'Cluster' }).click();
+    await phone.page.goto(new URL('/ui/#/cluster', page.url()).href);
     await phone.page.getByText('You may not see or do this.').waitFor();
     await phone.page.context().close();
   });

@@ -96,7 +96,8 @@ describe("a project's page", function () {
     await project.must('up');
     await tab('Versions');
     const deployed = page.getByRole('listitem').filter({ hasText: 'deployed' });
-    await deployed.getByText('busybox:1.36').waitFor();
+    await deployed.getByRole('definition').getByText('busybox:1.36').waitFor();
+    await deployed.getByText('~ variable TITLE').waitFor();
     const time = deployed.locator('time').first();
     const instant = new Date((await time.getAttribute('datetime')) ?? '');
     assert.equal(await time.innerText(), instant.toLocaleString('en-GB', { timeZone: ZONE }));
@@ -104,7 +105,7 @@ describe("a project's page", function () {
     await page.getByRole('dialog').getByText('~ variable TITLE').waitFor();
     await assertAccessible(page, 'the plan of a rollback');
     await confirm('Roll back');
-    await deployed.getByText('busybox:skein').waitFor();
+    await deployed.getByRole('definition').getByText('busybox:skein').waitFor();
     assert.equal(await inWeb('echo $TITLE'), 'first');
     await assertAccessible(page, 'the versions of a project');
     await button('Close').click();
@@ -133,6 +134,48 @@ describe("a project's page", function () {
     await button('Close').click();
   });
 
+  it('refuses the same confirmation in a second tab, and one whose point has gone', async () => {
+    const { page: second } = await browser.page();
+    await second.goto(`${(await cli('ui', '--no-open')).trim()}&/projects/my-blog/my-blog?tab=versions`);
+    for (const one of [page, second]) {
+      await one.getByRole('button', { name: 'Rewind the data' }).first().click();
+      await one.getByRole('dialog').waitFor();
+    }
+    await confirm('Rewind');
+    await output().getByText('done', { exact: true }).waitFor();
+    await inWeb('echo kept >/site/note');
+    await second.getByRole('dialog').getByRole('button', { name: 'Rewind' }).click();
+    await second.getByText('the project has changed since this was confirmed').waitFor();
+    await second.context().close();
+    await cli('volume', 'points', '-p', 'my_blog', '--take');
+    await page.getByRole('listitem').filter({ hasText: 'taken by hand' }).getByRole('button').click();
+    await page.getByRole('dialog').waitFor();
+    await inWeb('echo later >>/site/note');
+    await cli('volume', 'points', '-p', 'my_blog', '--drop', '--yes');
+    await cli('volume', 'points', '-p', 'my_blog', '--take');
+    await confirm('Rewind');
+    await output()
+      .getByText(/the point .* is gone/)
+      .waitFor();
+    assert.equal(await inWeb('cat /site/note'), 'kept\nlater');
+    await button('Close').click();
+  });
+
+  it('asks again if kubectl has changed the plan of a rollback', async () => {
+    await project.write({ 'compose.yaml': blog('busybox:skein', 'third') });
+    await project.must('up');
+    await button('Roll back').click();
+    await page.getByRole('dialog').waitFor();
+    await kubectl('delete service web-published');
+    await confirm('Roll back');
+    await page.getByRole('dialog').getByText('The project has changed since you were asked.').waitFor();
+    await confirm('Roll back');
+    await output().getByText('done', { exact: true }).waitFor();
+    await run('Roll back');
+    assert.equal(await inWeb('echo $TITLE'), 'first');
+    await button('Close').click();
+  });
+
   it('hides each variable until it is asked for', async () => {
     await tab('Variables');
     await button('Show TITLE').click();
@@ -151,6 +194,7 @@ describe("a project's page", function () {
     await viewer.goto(new URL(`/ui/#token=${token}&/projects/my-blog/my-blog`, page.url()).href);
     await viewer.getByRole('tab', { name: 'Versions' }).click();
     await viewer.getByText('Returns to version').first().waitFor();
+    await viewer.getByText('on h1, no copy, no backup').waitFor();
     assert.equal(await viewer.getByRole('tab', { name: /Variables|Backups/ }).count(), 0);
     assert.equal(await viewer.getByRole('button', { name: /Restart|Stop|Roll back|Rewind/ }).count(), 0);
     await viewer.context().close();
@@ -167,10 +211,17 @@ describe("a project's page", function () {
     assert.equal((await project.skein('up', '--rollback', '--accept')).code, 1);
     await page.getByRole('status').getByText('has failed').waitFor();
     await page.getByText('failed, taken back').waitFor();
+    await button('See why').click();
+    await page.getByLabel('Progress').getByText('it exited with 3').waitFor();
     await page.getByLabel('Namespace').selectOption('');
     await run('Stop');
     await tab('Log');
     await page.getByRole('log').getByText('600', { exact: true }).first().waitFor();
+    await page.getByLabel('Filter lines').fill('42');
+    await button('Search the whole log').click();
+    await page.getByText('The whole log was searched.').waitFor();
+    await page.getByRole('log').getByText('42', { exact: true }).first().waitFor({ state: 'attached' });
+    await page.getByLabel('Filter lines').fill('');
     await button('Load earlier lines').click();
     await page.getByRole('log').getByText('1', { exact: true }).first().waitFor({ state: 'attached' });
     await assertAccessible(page, 'the log of a stopped project');
@@ -178,13 +229,23 @@ describe("a project's page", function () {
   });
 
   it('lists all projects of a grant, on a phone in dark mode, and says why a link has stopped working', async () => {
+    await project.write({ 'compose.yaml': blog('busybox:skein', 'fourth') });
+    await project.must('up');
     const file = join(project.directory, 'dev.yaml');
     await cli('access', 'grant', 'dev', '-p', 'my_blog', '-p', 'another', '-o', file);
     const token = /token: (\S+)/.exec(await readFile(file, 'utf8'))?.[1];
     const { page: phone } = await browser.page({ viewport: { width: 375, height: 700 }, colorScheme: 'dark' });
     await phone.goto(new URL(`/ui/#token=${token}&/projects`, page.url()).href);
-    await phone.getByText('No project runs in another.').waitFor();
     await phone.getByRole('link', { name: 'my_blog', exact: true }).click();
+    assert.deepEqual(await phone.getByLabel('Namespace').getByRole('option').allInnerTexts(), [
+      'All',
+      'another',
+      'my-blog',
+    ]);
+    // The grant has taken the port from localhost, which is no edit of the project.
+    await phone.getByRole('button', { name: 'Roll back', exact: true }).click();
+    await phone.getByRole('dialog').getByText('~ variable TITLE').waitFor();
+    await phone.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
     for (const name of ['Pods', 'Versions', 'Log']) {
       await phone.getByRole('tab', { name }).click();
       await phone.getByRole('tabpanel').getByText(/web/).first().waitFor();
@@ -192,7 +253,6 @@ describe("a project's page", function () {
       assert.equal(await phone.evaluate('document.documentElement.scrollWidth'), 375, name);
     }
     await cli('access', 'revoke', 'dev');
-    await phone.reload();
     await phone.getByText('Your link or session has expired').waitFor();
     await phone.context().close();
   });
@@ -226,5 +286,33 @@ describe("a project's page", function () {
     await assertAccessible(page, 'the backups of a project on a phone');
     assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 390, 'nothing sticks out');
     assert.deepEqual(errors, []);
+  });
+
+  it('shows the certificate of a host name, and the progress of an operation that began elsewhere', async () => {
+    const [key, certificate] = ['key.pem', 'certificate.pem'].map((name) => join(project.directory, name));
+    const request = 'req -x509 -newkey ed25519 -nodes -days 60 -subj /O=Example -addext subjectAltName=DNS:blog.test';
+    await must('openssl', [...request.split(' '), '-keyout', key!, '-out', certificate!]);
+    // Nothing is ordered from a public CA, whatever happens.
+    await cluster.kubectlMust(
+      1,
+      '-n kube-system create configmap skein-acme --from-literal=server=https://127.0.0.1:9/'.split(' '),
+    );
+    await kubectl(`create secret tls web-tls --key ${key} --cert ${certificate}`);
+    const gated = `    x-skein: { host: blog.test, port: 80 }
+    healthcheck: { test: 'test -e /site/open', interval: 1s, retries: 200 }
+    ports:`;
+    await project.write({ 'compose.yaml': blog('busybox:skein', 'gated').replace('    ports:', gated) });
+    await button('Close').click();
+    const deployment = project.must('up', '--accept');
+    await page.getByLabel('Progress').getByText('web: 0/1 ready').waitFor();
+    await button('End it').waitFor();
+    await eventually(
+      'the check may pass',
+      PATIENCE_MS,
+      async () => (await inWeb('[ $TITLE = gated ] && touch /site/open; echo $TITLE')) === 'gated',
+    );
+    await deployment;
+    await page.getByText(/valid until .*, issued by Example/).waitFor();
+    await assertAccessible(page, 'a project with a certificate');
   });
 });

@@ -15,6 +15,8 @@ export interface ProblemList {
   readonly items: readonly Problem[];
   /** How many more there are. */
   readonly omitted: number;
+  /** The peer is in a part without a majority, where the machines of other parts look dead. Every user is told. */
+  readonly lacksMajority?: true;
 }
 
 /** What the rules read: the cluster as one peer sees it. */

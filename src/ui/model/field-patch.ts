@@ -47,3 +47,10 @@ export function fieldPatch(live: unknown, path: string, value: unknown): PatchSt
   }
   return undefined;
 }
+
+/** Undefined if the object lacks the field. */
+export const fieldValue = (live: unknown, path: string): unknown =>
+  stepsOf(path).reduce<unknown>((at, step) => {
+    const place = placeIn(at, step);
+    return place !== undefined && Object.hasOwn(at ?? {}, place) ? Reflect.get(at as object, place) : undefined;
+  }, live);

@@ -26,3 +26,12 @@ export function pathOf(
   ];
   return parts.join('/');
 }
+
+/** What the path of one object names. */
+export function placeIn(path: string): { group: string; resource: string; namespace: string } {
+  const parts = path.split('/').map(decodeURIComponent);
+  const isCore = parts[1] === 'api';
+  const rest = parts.slice(isCore ? 3 : 4);
+  const namespace = rest.length > 2 ? (rest[1] ?? '') : '';
+  return { group: isCore ? '' : (parts[2] ?? ''), resource: rest.at(-2) ?? '', namespace };
+}

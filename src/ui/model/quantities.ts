@@ -28,5 +28,6 @@ export const bytesOf = numberOf;
 
 export function cpuText(cores: number): string {
   if (cores === 0) return '0';
+  if (cores < 0.0005) return '<1m';
   return cores >= 1 ? cores.toFixed(cores >= 10 ? 0 : 1).replace(/\.0$/, '') : `${Math.round(cores * 1000)}m`;
 }

@@ -26,9 +26,9 @@ export const rfc3339 = (ms: number): string => new Date(ms).toISOString().replac
 /** The date and time in the browser's language and time zone. */
 export const localTime = (time: string): string => new Date(time).toLocaleString();
 
-/** Peers write the times in their messages in UTC. */
+/** Peers write the times in their messages in UTC. The value of a command's flag stays, so that it can be typed. */
 export const withLocalTimes = (text: string): string =>
-  text.replaceAll(/\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{1,9})?Z\b/g, (time) =>
+  text.replaceAll(/(?<!--[a-z]{2,10}[ =])\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{1,9})?Z\b/g, (time) =>
     Number.isNaN(Date.parse(time)) ? time : localTime(time),
   );
 

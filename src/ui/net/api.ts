@@ -1,5 +1,5 @@
 /** Requests to the API as the user who signed in. */
-import { signal } from '@preact/signals';
+import { batch, signal } from '@preact/signals';
 import { LOGIN_TOKEN_PATH, type GrantedTokens } from '../../api/authentication/login.js';
 import { parseJson, stringifyJson } from '../../base/json.js';
 import type { PeerConnection } from './peer-connection.js';
@@ -23,6 +23,8 @@ export interface Ask {
   readonly type?: string;
   readonly accept?: string;
   readonly signal?: AbortSignal;
+  /** It changes nothing, although its method is not GET. */
+  readonly isRead?: boolean;
   /** Instead of the one that signed in. */
   readonly token?: string;
 }
@@ -43,6 +45,8 @@ const PLAIN = { cache: 'no-store', credentials: 'omit' } as Pick<RequestInit, 'c
 export class Api {
   /** Kept for this tab alone, until it is closed. */
   readonly token = signal<string | undefined>(undefined);
+  /** Changes whenever somebody signs in or out. A renewed token continues the session. */
+  readonly session = signal(0);
   /** What the server warned of with the last write. */
   readonly warnings = signal<readonly string[]>([]);
   /** The server has refused the last token. */
@@ -57,6 +61,14 @@ export class Api {
   }
 
   signIn(token: string, refreshToken?: string): void {
+    if (token === this.token.value) return;
+    batch(() => {
+      this.keep(token, refreshToken);
+      this.session.value++;
+    });
+  }
+
+  private keep(token: string, refreshToken: string | undefined): void {
     if (refreshToken === undefined) this.storage.removeItem(REFRESH_TOKEN);
     else this.storage.setItem(REFRESH_TOKEN, refreshToken);
     this.storage.setItem(TOKEN, token);
@@ -67,7 +79,10 @@ export class Api {
     this.hasExpired = hasExpired;
     this.storage.removeItem(TOKEN);
     this.storage.removeItem(REFRESH_TOKEN);
-    this.token.value = undefined;
+    batch(() => {
+      this.token.value = undefined;
+      this.session.value++;
+    });
   }
 
   /** Rejects with an {@link ApiFailure} unless the answer is good. */
@@ -84,7 +99,7 @@ export class Api {
       ...(ended ? { signal: ended } : {}),
       ...PLAIN,
     });
-    if (method !== 'GET') this.warnings.value = warningsOf(response);
+    if (method !== 'GET' && !ask.isRead) this.warnings.value = warningsOf(response);
     if (response.ok) return response;
     const failure = await failureOf(response);
     const renewed = failure.code === 401 && ask.token === undefined ? await this.renewed(token) : undefined;
@@ -110,7 +125,7 @@ export class Api {
     if (response.status === 429 || response.status >= 500) throw await failureOf(response);
     const tokens = response.ok ? ((await response.json()) as GrantedTokens) : undefined;
     if (tokens === undefined || this.storage.getItem(REFRESH_TOKEN) !== refreshToken) return undefined;
-    this.signIn(tokens.idToken, tokens.refreshToken ?? refreshToken);
+    this.keep(tokens.idToken, tokens.refreshToken ?? refreshToken);
     return tokens.idToken;
   }
 
@@ -124,7 +139,9 @@ export class Api {
       ...PLAIN,
     });
     // These requests are polled, so the next one has the new token.
-    if (response.status === 401 && url === this.link.current.value.url) await this.renewed(token);
+    const isRefused = response.status === 401 && url === this.link.current.value.url;
+    if (isRefused && (await this.renewed(token)) === undefined && token !== undefined && token === this.token.value)
+      this.signOut(true);
     if (!response.ok) throw await failureOf(response);
     return (await response.json()) as T;
   }

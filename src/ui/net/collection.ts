@@ -1,7 +1,7 @@
 /**
  * The objects of one kind as they are now: listed page by page, then followed by a watch, at whichever peer answers.
  */
-import { signal } from '@preact/signals';
+import { signal, type Signal } from '@preact/signals';
 import { parseJson } from '../../base/json.js';
 import type { PageClock } from '../page-clock.js';
 import type { KubeObject, Stored } from '../../api/object.js';
@@ -12,6 +12,8 @@ const PAGE = 500;
 /** Changes within this many milliseconds are shown together. */
 const TOGETHER_MS = 80;
 const AGAIN_MS = 1_000;
+/** Several namespaces are listed again after so long for each, because a browser keeps only 100 requests open. */
+const POLL_MS = 1_500;
 /** What is refused may be allowed later. */
 const REFUSED_AGAIN_MS = 15_000;
 
@@ -28,6 +30,8 @@ interface WatchEvent<T> {
 export interface CollectionDeps {
   readonly api: Api;
   readonly clock: PageClock;
+  /** Has this collection while it shows objects that it cannot follow. */
+  readonly outdated: Signal<ReadonlyMap<object, Error>>;
 }
 
 const nameOf = ({ metadata }: Stored) => `${metadata.namespace ?? ''}/${metadata.name}`;
@@ -47,7 +51,7 @@ export class Collection<T extends KubeObject> {
   /** @param query of list and watch, such as `fieldSelector=…` */
   constructor(
     private readonly deps: CollectionDeps,
-    private readonly path: string,
+    private readonly paths: readonly string[],
     private readonly query = '',
   ) {}
 
@@ -67,9 +71,8 @@ export class Collection<T extends KubeObject> {
         this.running?.abort();
         this.running = undefined;
         // The next reader must not take these for current.
-        this.items.clear();
-        this.complete.value = false;
-        this.tell();
+        this.clear();
+        this.fail(undefined);
       });
     };
   }
@@ -78,6 +81,22 @@ export class Collection<T extends KubeObject> {
   end(): void {
     this.stopLingering();
     this.running?.abort();
+    this.fail(undefined);
+  }
+
+  private clear(): void {
+    this.items.clear();
+    this.complete.value = false;
+    this.tell();
+  }
+
+  private fail(failure: ApiFailure | undefined): void {
+    this.failure.value = failure;
+    const { outdated } = this.deps;
+    const next = new Map(outdated.peek());
+    if (failure && this.complete.peek()) next.set(this, failure);
+    else if (!next.delete(this)) return;
+    outdated.value = next;
   }
 
   private async run(ended: AbortSignal): Promise<void> {
@@ -86,7 +105,11 @@ export class Collection<T extends KubeObject> {
     while (!ended.aborted) {
       try {
         revision ??= await this.list(ended);
-        revision = await this.watch(revision, ended);
+        if (this.paths.length === 1) revision = await this.watch(revision, ended);
+        else {
+          revision = undefined;
+          await clock.sleep(POLL_MS * this.paths.length, ended);
+        }
       } catch (error) {
         if (ended.aborted) return;
         const failure = error instanceof ApiFailure ? error : undefined;
@@ -94,45 +117,60 @@ export class Collection<T extends KubeObject> {
           revision = undefined;
           continue;
         }
-        if (failure) this.failure.value = failure;
         const refused = failure && [401, 403, 404].includes(failure.code);
+        if (refused) {
+          revision = undefined;
+          this.clear();
+        }
+        if (failure) this.fail(failure);
         await clock.sleep(refused ? REFUSED_AGAIN_MS : AGAIN_MS, ended);
       }
     }
   }
 
-  private pathWith(query: string): string {
-    return `${this.path}?${this.query === '' ? '' : `${this.query}&`}${query}`;
+  private urlOf(path: string, query: string): string {
+    return `${path}?${this.query === '' ? '' : `${this.query}&`}${query}`;
   }
 
   /** Shows the first objects while the others come; what is not among them is gone. */
   private async list(ended: AbortSignal): Promise<string> {
     const seen = new Set<string>();
-    let next = '';
-    for (;;) {
-      const path = this.pathWith(`limit=${PAGE}${next === '' ? '' : `&continue=${encodeURIComponent(next)}`}`);
-      const { metadata, items } = await this.deps.api.json<List<Stored<T>>>(path, { signal: ended });
+    let [revision, refusals] = ['', 0];
+    for (const path of this.paths) {
+      try {
+        revision = await this.listAt(path, seen, ended);
+      } catch (error) {
+        // A user may see a kind in only some of their namespaces.
+        if (!(error instanceof ApiFailure) || error.code !== 403 || ++refusals === this.paths.length) throw error;
+      }
+    }
+    for (const name of this.items.keys()) if (!seen.has(name)) this.items.delete(name);
+    this.fail(undefined);
+    this.tell();
+    this.complete.value = true;
+    return revision;
+  }
+
+  private async listAt(path: string, seen: Set<string>, ended: AbortSignal): Promise<string> {
+    for (let next = ''; ;) {
+      const url = this.urlOf(path, `limit=${PAGE}${next === '' ? '' : `&continue=${encodeURIComponent(next)}`}`);
+      const { metadata, items } = await this.deps.api.json<List<Stored<T>>>(url, { signal: ended });
       for (const item of items) {
         seen.add(nameOf(item));
         this.put(item);
       }
-      this.tell();
       next = metadata.continue ?? '';
-      if (next !== '') continue;
-      for (const name of this.items.keys()) if (!seen.has(name)) this.items.delete(name);
-      this.failure.value = undefined;
+      if (next === '') return metadata.resourceVersion;
       this.tell();
-      this.complete.value = true;
-      return metadata.resourceVersion;
     }
   }
 
   /** Resolves with where to go on when the answer ends. */
   private async watch(from: string, ended: AbortSignal): Promise<string> {
     let revision = from;
-    const path = this.pathWith(`watch=true&allowWatchBookmarks=true&resourceVersion=${from}`);
+    const path = this.urlOf(this.paths[0] ?? '', `watch=true&allowWatchBookmarks=true&resourceVersion=${from}`);
     const response = await this.deps.api.request(path, { signal: ended });
-    this.failure.value = undefined;
+    this.fail(undefined);
     try {
       await eachLine(response, (line) => {
         if (line === '') return;

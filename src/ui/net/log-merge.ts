@@ -25,6 +25,8 @@ export interface LogReach {
   readonly tailLines?: number;
   /** Reads from then on, and stops when no more lines can be kept. */
   readonly sinceTime?: string | undefined;
+  /** Reads all lines once, and keeps only those with this text, in lower case. */
+  readonly containing?: string;
 }
 
 export interface LogLine {
@@ -40,6 +42,7 @@ const TAIL = 500;
 export const KEPT = 20_000;
 const DROPPED = 1_000;
 const TOGETHER_MS = 120;
+const FIRST_LINES_MS = 1_000;
 const AGAIN_MS = 2_000;
 
 export const sourceKey = ({ namespace, pod, container }: LogSource): string => `${namespace}/${pod}/${container}`;
@@ -52,6 +55,8 @@ export class LogMerge {
   readonly failures = signal<ReadonlyMap<string, string>>(new Map());
   /** There may be earlier lines, or with `sinceTime` later ones. */
   readonly isCut = signal(false);
+  /** The sources that have not answered yet, or that are still being searched. */
+  readonly pending = signal<number | undefined>(undefined);
   private readonly open = new Map<string, AbortController>();
   private fresh: LogLine[] = [];
   private count = 0;
@@ -74,7 +79,13 @@ export class LogMerge {
       if (this.open.has(key)) continue;
       const reading = new AbortController();
       this.open.set(key, reading);
-      void this.read(source, reading.signal);
+      let isPending = true;
+      const settle = () => {
+        if (isPending) this.pending.value = (this.pending.peek() ?? 1) - 1;
+        isPending = false;
+      };
+      this.pending.value = (this.pending.peek() ?? 0) + 1;
+      void this.read(source, reading.signal, settle).finally(settle);
     }
   }
 
@@ -83,23 +94,27 @@ export class LogMerge {
     this.telling?.();
   }
 
-  private async read(from: LogSource | LogSelection, ended: AbortSignal): Promise<void> {
-    const { previous = false, tailLines = TAIL, sinceTime } = this.reach;
+  private async read(from: LogSource | LogSelection, ended: AbortSignal, onOpen: () => void): Promise<void> {
+    const { previous = false, sinceTime, containing } = this.reach;
+    const isSearch = containing !== undefined;
+    const tailLines = this.reach.tailLines ?? (isSearch ? KEPT : TAIL);
     const key = keyOf(from);
     let [last, count] = ['', 0];
     while (!ended.aborted) {
       const query = new URLSearchParams(
         'pod' in from ? { container: from.container, timestamps: 'true' } : { ...from },
       );
-      query.set(previous ? 'previous' : 'follow', 'true');
+      if (previous || !isSearch) query.set(previous ? 'previous' : 'follow', 'true');
       // The log resumes where it broke off; the API accepts only whole seconds.
       if (last || sinceTime) query.set('sinceTime', last || (sinceTime ?? ''));
-      else query.set('tailLines', String(tailLines));
+      else if (!isSearch) query.set('tailLines', String(tailLines));
       const shown = last;
       try {
         const path = 'pod' in from ? pathOf(PODS, from.namespace, from.pod, 'log') : '/skein/v1/logs';
         const response = await this.deps.api.request(`${path}?${query}`, { signal: ended, accept: '*/*' });
         this.tellFailure(key, undefined);
+        // The first lines follow the headers at once.
+        if (!isSearch) this.deps.clock.timer(FIRST_LINES_MS, onOpen);
         await eachLine(response, (line) => {
           const [, stamp = '', rest = ''] = /^(\S+) (.*)$/s.exec(line) ?? [];
           const time = wholeTime(stamp);
@@ -108,13 +123,14 @@ export class LogMerge {
           if (source.pod === '')
             return this.tellFailure(key, `the lines of node ${source.namespace.slice(1)} are missing: ${text}`);
           if (time > last) last = time;
+          if (isSearch && !text.toLowerCase().includes(containing)) return;
           this.fresh.push({ id: this.count++, time, source, text });
           this.telling ??= this.deps.clock.timer(TOGETHER_MS, () => this.tell());
           if (++count < (sinceTime ? KEPT : tailLines)) return;
           this.isCut.value = true;
           if (sinceTime) this.follow([]);
         });
-        if (previous) return;
+        if (previous || isSearch) return this.tell();
       } catch (error) {
         if (ended.aborted) return;
         if (error instanceof ApiFailure) this.tellFailure(key, error.message);
@@ -125,6 +141,7 @@ export class LogMerge {
   }
 
   private tell(): void {
+    this.telling?.();
     this.telling = undefined;
     const known = this.lines.value;
     const fresh = this.fresh.sort(byTime);

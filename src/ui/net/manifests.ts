@@ -81,14 +81,21 @@ export class Manifests {
   async apply(steps: readonly Step[], force: boolean): Promise<void> {
     for (const step of steps) {
       try {
-        // Only what the user has seen is taken over.
-        const now = force ? await this.live(step.kind, step.namespace, step.object.metadata.name ?? '') : undefined;
-        if (now && (!step.live || wantedOf(now) !== wantedOf(step.live))) throw new Error(OVERTAKEN);
-        await this.send(step, force, false);
+        await this.sendSeen(step, steps, force);
       } catch (error) {
         throw failureAt(step.object, error);
       }
     }
+  }
+
+  /** Server-side apply alone would not do: it sees no conflict between two users of this page. */
+  private async sendSeen(step: Step, steps: readonly Step[], force: boolean): Promise<void> {
+    const { object, kind, namespace, live } = step;
+    const now = await this.live(kind, namespace, object.metadata.name ?? '');
+    // A new namespace gets some objects by itself.
+    const isAsSeen = live ? now && wantedOf(now) === wantedOf(live) : !now || steps.some(makes(namespace));
+    if (!isAsSeen) throw new Error(OVERTAKEN);
+    await this.send(step, force, false);
   }
 
   private async live(kind: KindOf, namespace: string, name: string): Promise<KubeObject | undefined> {

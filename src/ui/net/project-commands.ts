@@ -2,12 +2,14 @@
 import type { ProjectHistory, ProjectMessage, ProjectRequest } from '../../api/skein/project-commands.js';
 import type { Api } from './api.js';
 import { eachLine } from './json-lines.js';
-import { PROJECTS_PATH } from '../../api/skein/projects.js';
+import { PROJECTS_PATH, type Followed } from '../../api/skein/projects.js';
 
 const pathOf = (...words: string[]) => [PROJECTS_PATH, ...words.map(encodeURIComponent)].join('/');
 
 export const readHistory = async (api: Api, namespace: string, project: string): Promise<ProjectHistory> =>
-  (await (await api.request(pathOf(namespace, project, 'history'), { method: 'POST' })).json()) as ProjectHistory;
+  (await (
+    await api.request(pathOf(namespace, project, 'history'), { method: 'POST', isRead: true })
+  ).json()) as ProjectHistory;
 
 /** Resolves with whether the command has succeeded. Rejects if it was refused, or if its result is unknown. */
 export async function runCommand(
@@ -36,3 +38,11 @@ export async function askCommand(api: Api, request: Omit<ProjectRequest, 'isDryR
   if (await runCommand(api, { ...request, isDryRun: true }, (one) => messages.push(one))) return messages;
   throw new Error(messages.flatMap((one) => (one.type === 'failure' ? one.text.trimEnd() : [])).join('\n'));
 }
+
+/** Resolves with the lines of an operation from the number `from` on, as soon as there are some. */
+export const followOperation = (
+  api: Api,
+  { namespace, project }: Pick<ProjectRequest, 'namespace' | 'project'>,
+  body: { readonly id: string; readonly from: number },
+  signal: AbortSignal,
+): Promise<Followed> => api.json(pathOf(namespace, project, 'follow'), { method: 'POST', isRead: true, body, signal });

@@ -9,15 +9,14 @@ import {
   type Application,
   type Runnable,
 } from '../../api/summaries/applications.js';
-import { useObjects } from '../app.js';
+import { useApp, useObjects } from '../app.js';
 import { GATEWAYS, GRPC_ROUTES, HTTP_ROUTES, INGRESSES, NODES, PODS, SERVICES, TLS_ROUTES } from '../kinds.js';
 import { placeOf } from '../places.js';
 import { hrefTo } from '../router.js';
 import { useWorkloads } from '../workloads.js';
 import { Dim, State } from './small.js';
 import { Table, type Column } from './table.js';
-import { useProblems } from '../problems.js';
-import { type Subject } from '../../api/problems/problem.js';
+import { isFailing, useProblemsIn } from '../problems.js';
 
 function useGatewayRoutes(options: { readonly namespace?: string }) {
   const httpRoutes = useObjects(HTTP_ROUTES, options).all.value;
@@ -31,9 +30,6 @@ function useGatewayRoutes(options: { readonly namespace?: string }) {
   return { gateways: (isRefused ? own : everywhere).all.value, httpRoutes, grpcRoutes, tlsRoutes };
 }
 
-const isSubject = ({ kind, namespace, name }: Runnable, about: Subject) =>
-  about.kind === kind && about.namespace === namespace && about.name === name;
-
 export function useApplications(namespace?: string) {
   const options = namespace === undefined ? {} : { namespace };
   const { objects: workloads, complete, failure } = useWorkloads(namespace);
@@ -42,11 +38,12 @@ export function useApplications(namespace?: string) {
   const nodes = useObjects(NODES).all.value;
   const pods = useObjects(PODS, { ...options, isNeeded: workloads.some(hasHostPorts) }).all.value;
   const sources = { workloads, services, ingresses, nodes, pods, ...useGatewayRoutes(options) };
-  const found = useMemo(() => applicationsOf(sources), Object.values(sources));
-  const failing = (useProblems().value?.items ?? []).filter(({ severity }) => severity === 'critical');
-  // A pod that crashes is ready between its restarts.
+  // With only some of its kinds, a project would look healthy without its database.
+  const found = useMemo(() => (complete ? applicationsOf(sources) : []), [complete, ...Object.values(sources)]);
+  const chosen = useApp().namespace.value;
+  const problems = useProblemsIn(namespace ?? chosen).value;
   const judged = <T extends Runnable>(one: T, parts: readonly Runnable[]): T =>
-    one.tone !== 'bad' && failing.some(({ about }) => parts.some((part) => isSubject(part, about)))
+    one.tone !== 'bad' && parts.some((part) => isFailing(problems, part))
       ? { ...one, state: 'Failing', tone: 'bad' }
       : one;
   const applications = useMemo(
@@ -54,7 +51,7 @@ export function useApplications(namespace?: string) {
       found.map((one) =>
         judged({ ...one, components: one.components.map((part) => judged(part, [part])) }, one.components),
       ),
-    [found, failing.map(({ key }) => key).join()],
+    [found, problems?.map(({ key, severity }) => key + severity).join()],
   );
   return { applications, complete, failure };
 }

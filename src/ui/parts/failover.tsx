@@ -9,18 +9,30 @@ import { useAllowed } from './use-allowed.js';
 
 const LEASE_NAMESPACE = 'kube-system';
 
-export function FailoverButton({ volume }: { readonly volume: string | undefined }): JSX.Element | null {
+interface Props {
+  readonly claim: { readonly namespace: string; readonly name: string };
+  /** Tells a user who may not fail over who can. */
+  readonly explains?: boolean;
+}
+
+export function FailoverButton({ claim, explains = false }: Props): JSX.Element | null {
   const { api, dialogue } = useApp();
-  const volumes = useObjects(VOLUMES, { namespace: '' });
-  const leases = useObjects(LEASES, { namespace: LEASE_NAMESPACE });
-  const nodes = useObjects(NODES);
   const isAllowed = useAllowed('patch', LEASES, LEASE_NAMESPACE);
+  const isNeeded = isAllowed === true;
+  const volumes = useObjects(VOLUMES, { namespace: '', isNeeded });
+  const leases = useObjects(LEASES, { namespace: LEASE_NAMESPACE, isNeeded });
+  const nodes = useObjects(NODES, { isNeeded });
+  if (isAllowed === false && explains) return <span class="dim">An administrator can fail it over.</span>;
   if (!isAllowed || ![volumes, leases, nodes].every(({ complete }) => complete.value)) return null;
   const pending = pendingFailovers({
     volumes: volumes.all.value,
     leases: leases.all.value,
     nodes: nodes.all.value,
-  }).find((one) => one.volumes.some(({ metadata }) => metadata.name === volume));
+  }).find((one) =>
+    one.volumes.some(
+      (volume) => volume.status?.phase === 'Bound' && claimOf(volume) === `${claim.namespace}/${claim.name}`,
+    ),
+  );
   if (!pending || pending.isUnfenced) return null;
   const failOver = async () => {
     const text = failoverText(pending).map((line) => withLocalTimes(line));

@@ -8,7 +8,7 @@ export function Failure({ failure }: { readonly failure: unknown }): JSX.Element
   return (
     <p class="notice bad" role="alert">
       {forbidden ? <strong>You may not see or do this. </strong> : undefined}
-      {text}
+      {forbidden ? <small>{text}</small> : text}
     </p>
   );
 }

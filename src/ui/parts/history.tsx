@@ -7,6 +7,9 @@ import { Diff } from './diff.js';
 import { Failure } from './failure.js';
 import { useDocuments } from './lazy.js';
 import { Age } from './small.js';
+import { placeIn } from '../model/kinds.js';
+import { useAllowed } from './use-allowed.js';
+import { usePolled } from './use-polled.js';
 
 interface Field {
   readonly path: string;
@@ -29,32 +32,10 @@ interface Past {
 
 const historyOf = (path: string, query = '') => `/skein/v1/history${path}${query}`;
 
-/** The poll interval while the history is shown, because its changes cannot be watched. */
-const EVERY_MS = 5_000;
-
 export function ObjectPast({ path }: { readonly path: string }): JSX.Element {
-  const { api, clock } = useApp();
-  const [past, setPast] = useState<Past | undefined>(undefined);
-  const [failure, setFailure] = useState<unknown>(undefined);
+  const { value: past, failure } = usePolled<Past>(historyOf(path));
   /** The selected revision; undefined follows the newest one. */
   const [chosen, setChosen] = useState<number | undefined>(undefined);
-  useEffect(() => {
-    let gone = false;
-    const look = async () => {
-      try {
-        const next = await api.json<Past>(historyOf(path));
-        if (!gone) setPast((now) => (JSON.stringify(now) === JSON.stringify(next) ? now : next));
-      } catch (error) {
-        if (!gone) setFailure(error);
-      }
-    };
-    void look();
-    const cancel = clock.interval(EVERY_MS, () => void look());
-    return () => {
-      gone = true;
-      cancel();
-    };
-  }, [path]);
   if (failure !== undefined) return <Failure failure={failure} />;
   if (!past) return <div class="empty">Loading …</div>;
   const { changes } = past;
@@ -120,6 +101,8 @@ function Moment({
   readonly before: Change | undefined;
 }): JSX.Element {
   const { api, router, draft, opened } = useApp();
+  const { namespace, ...kind } = placeIn(path);
+  const mayRestore = useAllowed('update', kind, namespace);
   const documents = useDocuments();
   const [states, setStates] = useState<readonly [KubeObject | undefined, KubeObject | undefined] | undefined>(
     undefined,
@@ -154,7 +137,7 @@ function Moment({
   return (
     <div>
       <Diff before={old === '' ? now : old} after={now} whole />
-      {now === '' ? undefined : (
+      {now === '' || !mayRestore ? undefined : (
         <p>
           <button
             type="button"

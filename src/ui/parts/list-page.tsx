@@ -18,7 +18,7 @@ interface ListPageProps {
 
 export function ListPage({ title, count, loading, failure, hint, actions, children }: ListPageProps): JSX.Element {
   const { router } = useApp();
-  const empty = loading && count === 0;
+  const empty = (loading || failure !== undefined) && count === 0;
   return (
     <>
       <header class="page">

@@ -26,7 +26,7 @@ export function Log({ sources }: { readonly sources: readonly LogSource[] | read
   const [wrap, setWrap] = useState(true);
   const [times, setTimes] = useState(false);
   const [filter, setFilter] = useState('');
-  const [reach, setReach] = useState<{ readonly tailLines?: number; readonly sinceTime?: string | undefined }>({});
+  const [reach, setReach] = useState<LogReach>({});
   const merge = useMemo(() => new LogMerge({ api, clock }, { ...reach, previous }), [api, previous, reach]);
   useEffect(() => merge.follow(sources), [merge, sources]);
   useEffect(() => () => merge.close(), [merge]);
@@ -58,7 +58,10 @@ export function Log({ sources }: { readonly sources: readonly LogSource[] | read
           aria-label="Filter lines"
           placeholder="Filter lines"
           value={filter}
-          onInput={({ currentTarget }) => setFilter(currentTarget.value)}
+          onInput={({ currentTarget }) => {
+            setFilter(currentTarget.value);
+            if (reach.containing !== undefined) setReach({ sinceTime: reach.sinceTime });
+          }}
         />
         <Toggle on={times} set={setTimes} text="Times" />
         <Toggle on={wrap} set={setWrap} text="Wrap" />
@@ -77,7 +80,7 @@ export function Log({ sources }: { readonly sources: readonly LogSource[] | read
           {lines.length === all.length ? counted(all.length, 'line') : `${lines.length} of ${all.length}`}
         </span>
       </div>
-      {merge.isCut.value ? <Cut {...reach} loadMore={() => setReach({ tailLines: KEPT })} /> : undefined}
+      <Reach merge={merge} reach={reach} wanted={wanted} setReach={setReach} />
       {[...merge.failures.value].map(([key, text]) => (
         <p key={key} class="notice">
           {key}: {text}
@@ -95,9 +98,7 @@ export function Log({ sources }: { readonly sources: readonly LogSource[] | read
           (atEnd.current = scrollHeight - scrollTop - clientHeight < 24)
         }
       >
-        {lines.length === 0 ? (
-          <p class="dim">{all.length === 0 ? 'Nothing has been written yet.' : 'No line matches.'}</p>
-        ) : undefined}
+        {lines.length === 0 ? <p class="dim">{absenceText(merge, reach)}</p> : undefined}
         {blocks.map((block) => (
           <Block key={block[0]?.id} lines={block} names={names} />
         ))}
@@ -106,15 +107,54 @@ export function Log({ sources }: { readonly sources: readonly LogSource[] | read
   );
 }
 
-function Cut(props: LogReach & { readonly loadMore: () => void }): JSX.Element {
-  if (props.sinceTime) return <p class="quiet">There are more lines. Choose a later time to see them.</p>;
-  if (props.tailLines) return <p class="quiet">For earlier lines, choose a time.</p>;
+function absenceText({ lines, pending, failures, isCut }: LogMerge, { sinceTime, containing }: LogReach): string {
+  if (lines.value.length > 0) return isCut.value ? 'None of the loaded lines matches.' : 'No line matches.';
+  if (failures.value.size > 0) return 'No line could be read.';
+  if (pending.value !== 0) return 'Loading …';
+  if (containing !== undefined) return 'No line matches.';
+  return sinceTime ? 'Nothing has been written since then.' : 'Nothing has been written yet.';
+}
+
+interface ReachProps {
+  readonly merge: LogMerge;
+  readonly reach: LogReach;
+  /** The filter. */
+  readonly wanted: string;
+  readonly setReach: (reach: LogReach) => void;
+}
+
+/** Says which part of the log is shown, unless it is all of it. */
+function Reach({
+  merge,
+  reach: { sinceTime, tailLines, containing },
+  wanted,
+  setReach,
+}: ReachProps): JSX.Element | null {
+  const isCut = merge.isCut.value;
+  if (containing !== undefined) {
+    const result = isCut
+      ? 'More lines match. Choose a time, or a longer text.'
+      : `The whole log${sinceTime ? ' from then on' : ''} was searched.`;
+    return <p class="quiet reach">{merge.pending.value === 0 ? result : 'Searching …'}</p>;
+  }
+  if (!isCut) return null;
+  const advice = sinceTime
+    ? 'There are more lines. Choose a later time to see them.'
+    : tailLines
+      ? 'For earlier lines, choose a time.'
+      : 'Only the last lines are shown.';
   return (
-    <p class="quiet">
-      Only the last lines are shown and filtered.{' '}
-      <button type="button" onClick={props.loadMore}>
-        Load earlier lines
-      </button>
+    <p class="quiet reach">
+      {advice}{' '}
+      {wanted !== '' ? (
+        <button type="button" onClick={() => setReach({ sinceTime, containing: wanted })}>
+          Search the whole log
+        </button>
+      ) : sinceTime || tailLines ? undefined : (
+        <button type="button" onClick={() => setReach({ tailLines: KEPT })}>
+          Load earlier lines
+        </button>
+      )}
     </p>
   );
 }

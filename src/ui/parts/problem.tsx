@@ -6,6 +6,10 @@ import { placeOf } from '../places.js';
 import { hrefTo } from '../router.js';
 import { LastLogLines } from './last-log-lines.js';
 import { Age, Link } from './small.js';
+import { useApp, useObjects } from '../app.js';
+import { PROJECTS } from '../kinds.js';
+import { useProblemsIn } from '../problems.js';
+import { FailoverButton } from './failover.js';
 
 /** `bare` leaves out the subject, for its own page. */
 export function Problems({
@@ -22,6 +26,38 @@ export function Problems({
         <Card key={`${one.key}/${one.summary}/${one.pods?.[0] ?? one.cause}`} problem={one} bare={bare} />
       ))}
     </ul>
+  );
+}
+
+/** The problems of one page's subject. While they cannot be read, the page does not look healthy. */
+export function ProblemsIn({
+  namespace,
+  only,
+  bare = false,
+}: {
+  readonly namespace: string;
+  readonly only: (problem: Problem) => boolean;
+  readonly bare?: boolean;
+}): JSX.Element {
+  const { value = [], failure } = useProblemsIn(namespace);
+  if (failure) return <p class="notice">The list of problems cannot be read: {failure.message}</p>;
+  return <Problems items={value.filter(only)} bare={bare} />;
+}
+
+/** A project is rolled back on its own page. */
+function ProjectLinks({ namespace }: { readonly namespace: string }): JSX.Element {
+  const isElsewhere = useApp().router.place.value.parts[0] !== 'projects';
+  const projects = useObjects(PROJECTS, { isNeeded: isElsewhere }).all.value.filter(
+    ({ metadata, status }) => isElsewhere && metadata.namespace === namespace && status?.phase !== 'Removed',
+  );
+  return (
+    <>
+      {projects.map(({ metadata: { name }, spec }) => (
+        <a key={name} href={hrefTo('projects', namespace, name)}>
+          Project {spec.name}
+        </a>
+      ))}
+    </>
   );
 }
 
@@ -54,14 +90,18 @@ function Card({ problem, bare }: { readonly problem: Problem; readonly bare: boo
       {log && pod ? (
         <LastLogLines of={{ namespace: about.namespace, pod, container: log.container }} before={log.previous} />
       ) : undefined}
-      {first !== undefined && !bare ? (
+      {bare || about.namespace === '' ? undefined : (
         <p class="links">
-          {log || summary.startsWith('runs') ? (
+          {problem.rule === 'VolumeAwaitsFailover' ? <FailoverButton claim={about} explains /> : undefined}
+          <ProjectLinks namespace={about.namespace} />
+          {first !== undefined && (log || summary.startsWith('runs')) ? (
             <a href={`${hrefTo('pods', about.namespace, first)}?tab=log`}>Log</a>
           ) : undefined}
-          <a href={`${hrefTo('pods', about.namespace, first)}?tab=events`}>Events</a>
+          {first === undefined ? undefined : (
+            <a href={`${hrefTo('pods', about.namespace, first)}?tab=events`}>Events</a>
+          )}
         </p>
-      ) : undefined}
+      )}
     </li>
   );
 }

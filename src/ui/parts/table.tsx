@@ -1,9 +1,10 @@
 /**
  * A table of any length: only the rows in sight are in the page. Rows are links; arrow keys go from one to the next.
  */
-import { signal } from '@preact/signals';
+
 import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { small } from './screen.js';
 
 export interface Column<T> {
   readonly title: string;
@@ -30,10 +31,6 @@ interface TableProps<T> {
 const MARGIN = 12;
 const ROW_PX = 34;
 const SMALL_ROW_PX = 58;
-const narrow = matchMedia('(max-width: 720px)');
-const small = signal(narrow.matches);
-narrow.addEventListener('change', ({ matches }) => (small.value = matches));
-
 type Order = { readonly column: number; readonly down: boolean } | undefined;
 
 function sorted<T>(items: readonly T[], columns: readonly Column<T>[], order: Order): readonly T[] {

@@ -5,10 +5,13 @@ import { useApp } from '../app.js';
 export interface Tab {
   readonly id: string;
   readonly title: string;
+  /** It does not apply, or the user may not see it. */
+  readonly isHidden?: boolean;
   readonly show: () => ComponentChildren;
 }
 
-export function Tabs({ label, tabs }: { readonly label: string; readonly tabs: readonly Tab[] }): JSX.Element {
+export function Tabs({ label, tabs: all }: { readonly label: string; readonly tabs: readonly Tab[] }): JSX.Element {
+  const tabs = all.filter(({ isHidden }) => !isHidden);
   const { router } = useApp();
   const wanted = router.place.value.query.get('tab');
   const chosen = tabs.find(({ id }) => id === wanted) ?? tabs[0];

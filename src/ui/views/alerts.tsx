@@ -10,25 +10,20 @@ import {
 } from '../../api/alerts/objects.js';
 import { useApp } from '../app.js';
 import { Failure } from '../parts/failure.js';
-import { Ago, State } from '../parts/small.js';
+import { Ago, Dim, State } from '../parts/small.js';
 import { Table, type Column } from '../parts/table.js';
 import { usePolled } from '../parts/use-polled.js';
+import { placeOf } from '../places.js';
 
-const ALERT_COLUMNS: readonly Column<FiringAlert>[] = [
-  { title: 'Alert', width: 'minmax(12rem, 1fr)', cell: ({ title }) => <span title={title}>{title}</span> },
-  {
-    title: 'Severity',
-    width: '7rem',
-    cell: ({ severity }) => <State tone={severity === 'critical' ? 'bad' : 'busy'}>{severity}</State>,
-    by: ({ severity }) => severity,
-  },
-  {
-    title: 'Began',
-    width: '7rem',
-    cell: ({ sinceMs }) => <Ago at={new Date(sinceMs).toJSON()} />,
-    by: ({ sinceMs }) => -sinceMs,
-  },
-];
+const Alert = ({ about, title, severity, sinceMs }: FiringAlert): JSX.Element => (
+  <li class="card alert">
+    <a href={placeOf(about) ?? '#/'}>{title}</a>
+    <State tone={severity === 'critical' ? 'bad' : 'busy'}>{severity}</State>
+    <Dim>
+      began <Ago at={new Date(sinceMs).toJSON()} />
+    </Dim>
+  </li>
+);
 
 const RECEIVER_COLUMNS: readonly Column<ReceiverStatus & { readonly test: ReceiverStatus | undefined }>[] = [
   { title: 'Receiver', width: 'minmax(8rem, 1fr)', cell: ({ name }) => name, by: ({ name }) => name },
@@ -91,13 +86,15 @@ function Shown({
   );
   return (
     <>
-      <Table
-        label="Alerts"
-        items={firing}
-        columns={ALERT_COLUMNS}
-        keyOf={({ title, sinceMs }) => title + sinceMs}
-        empty={none}
-      />
+      {firing.length === 0 ? (
+        <div class="empty">{none}</div>
+      ) : (
+        <ul aria-label="Alerts">
+          {firing.map((one) => (
+            <Alert key={one.title + one.sinceMs} {...one} />
+          ))}
+        </ul>
+      )}
       <h2 class="section">Receivers</h2>
       <Table
         label="Receivers"

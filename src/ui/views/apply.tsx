@@ -46,8 +46,9 @@ export function Apply(): JSX.Element {
       manifests.apply(steps, isForced),
     );
     setBusy(false);
-    if (!done) return;
+    // After a failure too, the preview is no longer true.
     setRehearsal(undefined);
+    if (!done) return;
     // The next edit of this text begins here.
     if (opened.value !== '') opened.value = text;
   };

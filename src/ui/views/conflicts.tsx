@@ -2,14 +2,18 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { type ListedConflict, type ListedValue } from '../../api/skein/conflicts.js';
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import { useApp } from '../app.js';
-import { fieldPatch } from '../model/field-patch.js';
+import { fieldPatch, fieldValue } from '../model/field-patch.js';
 import { pathOf } from '../model/kinds.js';
 import { Failure } from '../parts/failure.js';
 import { useDocuments } from '../parts/lazy.js';
 import { Age, Dim } from '../parts/small.js';
 import { NONE, objectHref } from '../places.js';
+import { sameJson } from '../../base/same-json.js';
+import { patchSeen } from '../net/seen.js';
+import { useAllowed } from '../parts/use-allowed.js';
+import { isRecord } from '../../base/is-record.js';
 
 const EVERY_MS = 5_000;
 
@@ -45,7 +49,8 @@ export function Conflicts(): JSX.Element {
         <span class="count">{ofPeople.length > 0 ? ofPeople.length : ''}</span>
       </header>
       {failure === undefined ? undefined : <Failure failure={failure} />}
-      {items?.length === 0 ? (
+      {!items && failure === undefined ? <div class="empty">Loading …</div> : undefined}
+      {items?.length === 0 && failure === undefined ? (
         <div class="empty">
           <p>No merge has overridden anything.</p>
           <p class="quiet">
@@ -82,14 +87,31 @@ function Shown({ conflict }: { readonly conflict: ListedConflict }): JSX.Element
   const documents = useDocuments();
   const { group, resource, kind, namespace, name, field, kept, dropped, merged } = conflict;
   const whole = field === '';
+  const mayChange = useAllowed('patch', { group, resource }, namespace);
   const use = async (value: unknown) => {
-    await app.dialogue.act(`${name} has the other value again`, async () => {
-      const path = pathOf(await app.discovery.find({ group, resource }), namespace, name);
-      const patch = fieldPatch(await app.api.json<KubeObject>(path), field, value);
-      if (!patch) throw new Error(`${name} has changed since: there is no ${field} any more`);
-      await app.api.json(path, { method: 'PATCH', type: 'application/json-patch+json', body: patch });
-    });
+    const { api, dialogue, discovery } = app;
+    const path = pathOf(await discovery.find({ group, resource }), namespace, name);
+    const seen = await api.json<Stored>(path);
+    const now = fieldValue(seen, field);
+    if (sameJson(now, value)) return dialogue.tell(`${name} has that value already`);
+    const text = [`${field} has changed since the merge. This value would be lost:`];
+    if (
+      !sameJson(now, kept.value) &&
+      !(await dialogue.ask(`Replace a later change of ${name}?`, text, 'Replace it', valueText(now)))
+    )
+      return;
+    await dialogue.act(`${name} has the other value again`, () =>
+      patchSeen(api, path, seen, (live) => {
+        const body = sameJson(fieldValue(live, field), now) && fieldPatch(live, field, value);
+        if (!body) throw new Error(`${field} of ${name} has changed or is gone, so nothing was done`);
+        return { type: 'application/json-patch+json', body };
+      }),
+    );
   };
+  const shown = (one: ListedValue): ListedValue =>
+    whole && documents && isRecord(one.value) && isRecord(one.value['metadata'])
+      ? { ...one, value: documents.draftOf({ ...one.value, metadata: one.value['metadata'] }) }
+      : one;
   const bringBack = (value: unknown) => {
     app.opened.value = '';
     app.draft.value = documents?.draftOf(value as KubeObject) ?? '';
@@ -105,17 +127,20 @@ function Shown({ conflict }: { readonly conflict: ListedConflict }): JSX.Element
       </h2>
       <p>{whole ? 'The object as a whole' : <code>{field}</code>}</p>
       <div class="values">
-        <OneValue title="Kept" value={kept} />
+        <OneValue title="Kept" value={shown(kept)} />
         {dropped.map((value, i) => (
-          <OneValue key={i} title="Dropped" value={value}>
-            {whole ? (
+          <OneValue key={i} title="Dropped" value={shown(value)}>
+            {!mayChange ? undefined : whole ? (
               value.value === undefined ? undefined : (
                 <button type="button" disabled={!documents} onClick={() => bringBack(value.value)}>
                   Restore …
                 </button>
               )
             ) : (
-              <button type="button" onClick={() => void use(value.value)}>
+              <button
+                type="button"
+                onClick={() => void use(value.value).catch((error: Error) => app.dialogue.tell(error.message, true))}
+              >
                 Use this instead
               </button>
             )}
@@ -126,6 +151,13 @@ function Shown({ conflict }: { readonly conflict: ListedConflict }): JSX.Element
   );
 }
 
+const valueText = (value: unknown): string =>
+  value === undefined
+    ? 'nothing: it was removed'
+    : typeof value === 'string'
+      ? value
+      : JSON.stringify(value, undefined, 2);
+
 function OneValue({
   title,
   value: { value, by, time, part },
@@ -135,16 +167,10 @@ function OneValue({
   readonly value: ListedValue;
   readonly children?: JSX.Element | undefined;
 }): JSX.Element {
-  const text =
-    value === undefined
-      ? 'nothing: it was removed'
-      : typeof value === 'string'
-        ? value
-        : JSON.stringify(value, undefined, 2);
   return (
     <section>
       <h3>{title}</h3>
-      <pre tabIndex={0}>{text}</pre>
+      <pre tabIndex={0}>{valueText(value)}</pre>
       <p class="quiet">
         {by ? `by ${by}` : ''} {time ? <time dateTime={time}>{new Date(time).toLocaleString()}</time> : ''}
         {part.length > 0 ? `, in the partition of ${part.join(', ')}` : ', before the partition'}

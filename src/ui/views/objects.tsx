@@ -18,6 +18,7 @@ import { Tabs } from '../parts/tabs.js';
 import { NONE, objectHref } from '../places.js';
 import { hrefTo } from '../router.js';
 import { useAllowed } from '../parts/use-allowed.js';
+import { deleteSeen } from '../net/seen.js';
 
 /** Returns undefined until the API has responded, and an error if discovery fails. */
 function useKinds(): readonly Served[] | Error | undefined {
@@ -190,9 +191,12 @@ function OneObject({
   const path = pathOf(kind, namespace, name);
   const text = documents && object ? documents.yamlOf(object) : '';
   const remove = async () => {
-    if (!(await app.dialogue.ask(`Delete ${kind.kind} ${name}?`, ['Its dependents are deleted too.'], 'Delete')))
+    if (
+      !bare ||
+      !(await app.dialogue.ask(`Delete ${kind.kind} ${name}?`, ['Its dependents are deleted too.'], 'Delete'))
+    )
       return;
-    await app.dialogue.act(`${name} is being deleted`, () => app.api.json(path, { method: 'DELETE' }));
+    await app.dialogue.act(`${name} is being deleted`, () => deleteSeen(app.api, path, bare));
   };
   const edit = () => {
     app.draft.value = app.opened.value = documents && object ? documents.draftOf(object) : '';

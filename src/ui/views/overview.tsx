@@ -7,6 +7,7 @@ import { Failure } from '../parts/failure.js';
 import { Problems } from '../parts/problem.js';
 import { useProblems } from '../problems.js';
 import { NodeTable, useNodeRows } from './nodes.js';
+import { counted } from '../../api/problems/text.js';
 
 export const Overview = (): JSX.Element => (
   <>
@@ -29,7 +30,7 @@ function Health(): JSX.Element {
   return (
     <>
       <Problems items={value.items} />
-      {value.omitted > 0 ? <p class="notice">{value.omitted} more problems are not shown.</p> : undefined}
+      {value.omitted > 0 ? <p class="notice">Not shown: {counted(value.omitted, 'more problem')}.</p> : undefined}
     </>
   );
 }

@@ -22,8 +22,10 @@ import { Tabs } from '../parts/tabs.js';
 import { UseCharts } from '../parts/use-chart.js';
 import { VolumeUse } from '../parts/volume-use.js';
 import { placeOf } from '../places.js';
-import { hrefTo } from '../router.js';
+
 import { useAllowed } from '../parts/use-allowed.js';
+import { deleteSeen } from '../net/seen.js';
+import { NodeLink } from '../parts/node-link.js';
 
 export function PodPage({ namespace, name }: { readonly namespace: string; readonly name: string }): JSX.Element {
   const app = useApp();
@@ -50,7 +52,7 @@ export function PodPage({ namespace, name }: { readonly namespace: string; reado
         : `${owner.kind} ${owner.name} will create a replacement.`;
     if (!(await app.dialogue.ask(`Delete pod ${name}?`, [text], 'Delete'))) return;
     await app.dialogue.act(`Pod ${name} is being deleted`, () =>
-      app.api.json(pathOf(PODS, namespace, name), { method: 'DELETE' }),
+      deleteSeen(app.api, pathOf(PODS, namespace, name), pod),
     );
   };
   return (
@@ -92,7 +94,7 @@ function PodFacts({ pod }: { readonly pod: Stored<Pod> }): JSX.Element {
       of={[
         ['Namespace', metadata.namespace],
         ['Belongs to', owner.kind === 'Pod' ? undefined : <Link to={placeOf(owner)}>{owner.name}</Link>],
-        ['Node', spec?.nodeName ? <a href={hrefTo('nodes', spec.nodeName)}>{spec.nodeName}</a> : undefined],
+        ['Node', spec?.nodeName ? <NodeLink name={spec.nodeName} /> : undefined],
         ['Address', status?.podIP],
         ['Ready', `${ready} of ${containers}`],
         ['Restarts', restarts],
@@ -219,7 +221,9 @@ function PodUse({ pod }: { readonly pod: Stored<Pod> }): JSX.Element {
         <UseCharts of={key} />
       ) : (
         <p class="quiet">
-          <Dim>Its node has not reported its usage yet.</Dim>
+          <Dim>
+            {usage.isForbidden.value ? 'You may not see its usage.' : 'Its node has not reported its usage yet.'}
+          </Dim>
         </p>
       )}
       <VolumeUse pod={pod} />

@@ -21,6 +21,7 @@ interface Row {
   readonly ends: readonly End[];
   /** Its endpoints have been read. */
   readonly isKnown: boolean;
+  readonly isRefused: boolean;
   readonly ways: readonly Way[];
 }
 
@@ -30,7 +31,7 @@ const readyOf = ({ ends }: Row) => ends.filter(({ ready }) => ready).length;
 function stateOf(row: Row): JSX.Element {
   const { spec } = row.service;
   if (spec?.type === 'ExternalName') return <State tone="idle">{`→ ${spec.externalName ?? ''}`}</State>;
-  if (!row.isKnown) return <Dim>…</Dim>;
+  if (!row.isKnown) return <Dim>{row.isRefused ? 'unknown' : '…'}</Dim>;
   const ready = readyOf(row);
   if (row.ends.length === 0) return <State tone="busy">Leads nowhere</State>;
   const text = `${ready} of ${row.ends.length} ready`;
@@ -73,14 +74,15 @@ function useRows(namespace?: string) {
   const services = useObjects(SERVICES, options);
   const endpoints = useObjects(ENDPOINT_SLICES, options);
   const [slices, isKnown] = [endpoints.all.value, endpoints.complete.value];
+  const isRefused = endpoints.failure.value !== undefined;
   const ingresses = useObjects(INGRESSES, options).all.value;
   const rows = useMemo(
     () =>
       services.all.value.map((service): Row => {
         const near = ingresses.filter(({ metadata }) => metadata.namespace === service.metadata.namespace);
-        return { service, isKnown, ends: endsOf(service, slices), ways: waysTo(service, near) };
+        return { service, isKnown, isRefused, ends: endsOf(service, slices), ways: waysTo(service, near) };
       }),
-    [services.all.value, slices, isKnown, ingresses],
+    [services.all.value, slices, isKnown, isRefused, ingresses],
   );
   return { rows, complete: services.complete.value, failure: services.failure.value };
 }
@@ -113,7 +115,7 @@ export function Services(): JSX.Element {
         columns={COLUMNS}
         keyOf={({ service }) => service.metadata.uid}
         hrefOf={(row) => hrefTo('services', row.service.metadata.namespace, nameOf(row))}
-        empty="No Service matches."
+        empty={filter === '' ? 'There is no Service.' : 'No Service matches.'}
       />
     </ListPage>
   );

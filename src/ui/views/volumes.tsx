@@ -1,5 +1,5 @@
 /** Where data is, how full its volume is, and what would be left of it after a loss. */
-import type { JSX } from 'preact';
+import type { ComponentChildren, JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { KubeObject } from '../../api/object.js';
 import { nodesToAsk, usedBytesOf } from '../../api/summaries/volume-use.js';
@@ -18,15 +18,17 @@ import { Events } from '../parts/events.js';
 import { FailoverButton } from '../parts/failover.js';
 import { ObjectPast } from '../parts/history.js';
 import { ListPage, useFilter } from '../parts/list-page.js';
-import { Problems } from '../parts/problem.js';
-import { Ago, Dim, Facts, Meter, State } from '../parts/small.js';
+import { ProblemsIn } from '../parts/problem.js';
+import { Ago, Dim, Facts, Link, Meter, State } from '../parts/small.js';
 import { Table, type Column } from '../parts/table.js';
 import { Tabs } from '../parts/tabs.js';
 import { Trash } from '../parts/trash.js';
 import { useFullness } from '../parts/use-nodes.js';
 import { objectHref } from '../places.js';
-import { useProblemsIn } from '../problems.js';
+import { isAbout } from '../problems.js';
 import { hrefTo } from '../router.js';
+import { NodeLink } from '../parts/node-link.js';
+import { useAllowed } from '../parts/use-allowed.js';
 
 type Row = VolumeSummary & { readonly usedBytes: number | undefined };
 
@@ -97,7 +99,7 @@ export const VolumeTable = ({
   empty,
 }: {
   readonly volumes: readonly Row[];
-  readonly empty: string;
+  readonly empty: ComponentChildren;
 }): JSX.Element => (
   <Table
     label="Volumes"
@@ -109,7 +111,10 @@ export const VolumeTable = ({
   />
 );
 
+const useMayReadTrash = () => useAllowed('get', NODES, '', 'proxy');
+
 export function Volumes(): JSX.Element {
+  const mayReadTrash = useMayReadTrash();
   const chosen = useApp().namespace.value;
   const { volumes, complete, failure } = useVolumes(chosen);
   const filter = useFilter();
@@ -123,7 +128,12 @@ export function Volumes(): JSX.Element {
         label="About volumes"
         tabs={[
           { id: 'claims', title: 'Claims', show: () => <VolumeTable volumes={shown} empty={empty} /> },
-          { id: 'trash', title: 'Trash', show: () => <Trash only={({ claim, reason }) => isShown(claim, reason)} /> },
+          {
+            id: 'trash',
+            title: 'Trash',
+            isHidden: !mayReadTrash,
+            show: () => <Trash only={({ claim, reason }) => isShown(claim, reason)} />,
+          },
         ]}
       />
       <Backups />
@@ -135,7 +145,7 @@ export function VolumePage({ namespace, name }: { readonly namespace: string; re
   const { volumes, complete, failure } = useVolumes(namespace);
   const claim = useObjects(CLAIMS, { namespace }).all.value.find(({ metadata }) => metadata.name === name);
   const row = volumes.find((one) => one.hasClaim && one.name === name);
-  const problems = useProblemsIn(namespace).filter(({ about }) => about.kind === CLAIMS.kind && about.name === name);
+  const [mayReadTrash, mayReadVolumes] = [useMayReadTrash(), useAllowed('list', VOLUMES)];
   const up = { href: '#/volumes', title: 'Volumes' };
   if (!row)
     return (
@@ -150,23 +160,23 @@ export function VolumePage({ namespace, name }: { readonly namespace: string; re
   ));
   const actions = (
     <>
-      <FailoverButton volume={row.volume} />
+      <FailoverButton claim={row} />
       <a href={objectHref('', 'v1', CLAIMS.resource, namespace, name)}>Manifest</a>
     </>
   );
   return (
     <Detail up={up} name={name} state={{ text: row.state, tone: row.tone }} actions={actions}>
-      <Problems items={problems} bare />
+      <ProblemsIn namespace={namespace} only={(one) => isAbout(one, { kind: CLAIMS.kind, namespace, name })} bare />
       <Facts
         of={[
           ['Used', usage(row)],
-          ['Node', row.node && <a href={hrefTo('nodes', row.node)}>{row.node}</a>],
+          ['Node', row.node && <NodeLink name={row.node} />],
           ['Copies', row.copies && <Copies of={row} />],
           ['Last backup', row.backup && lastBackup(row)],
           ['Used by', pods.length > 0 ? <span class="addresses">{pods}</span> : 'no pod'],
           ['Class', row.storageClass],
           ['Namespace', namespace],
-          ['Volume', row.volume && <a href={volumeHref(row)}>{row.volume}</a>],
+          ['Volume', row.volume && <Link to={mayReadVolumes ? volumeHref(row) : undefined}>{row.volume}</Link>],
         ]}
       />
       <Facts
@@ -182,6 +192,7 @@ export function VolumePage({ namespace, name }: { readonly namespace: string; re
           {
             id: 'trash',
             title: 'Trash',
+            isHidden: !mayReadTrash,
             show: () => <Trash only={(entry) => entry.claim?.namespace === namespace && entry.claim.name === name} />,
           },
           { id: 'past', title: 'History', show: () => <ObjectPast path={pathOf(CLAIMS, namespace, name)} /> },

@@ -8,7 +8,8 @@ import { ListPage, useFilter } from '../parts/list-page.js';
 import { Age, Dim, State } from '../parts/small.js';
 import { Table, type Column } from '../parts/table.js';
 import { hrefTo } from '../router.js';
-import { useWorkloads } from '../workloads.js';
+import { judgedState, useWorkloads } from '../workloads.js';
+import { useProblems } from '../problems.js';
 
 /** `registry.example/team/web:1.2` → `web:1.2`. */
 const shortImage = (image: string) =>
@@ -16,6 +17,11 @@ const shortImage = (image: string) =>
     .split('/')
     .at(-1)
     ?.replace(/@sha256:(.{8}).*/, '@$1…') ?? image;
+
+function StateOf({ object }: { readonly object: Stored<WorkloadObject> }): JSX.Element {
+  const { text, tone } = judgedState(object, useProblems().value?.items);
+  return <State tone={tone}>{text}</State>;
+}
 
 const COLUMNS: readonly Column<Stored<WorkloadObject>>[] = [
   {
@@ -28,10 +34,7 @@ const COLUMNS: readonly Column<Stored<WorkloadObject>>[] = [
     title: 'State',
     width: 'minmax(8rem, 1fr)',
     small: 'side',
-    cell: (object) => {
-      const { text, tone } = workloadState(object);
-      return <State tone={tone}>{text}</State>;
-    },
+    cell: (object) => <StateOf object={object} />,
     by: (object) => workloadState(object).text,
   },
   {

@@ -3,17 +3,45 @@ import assert from 'node:assert/strict';
 import { spansOf } from '../../../src/ui/model/ansi.js';
 import { changesBetween } from '../../../src/ui/model/cluster-changes.js';
 import { clusterState, type Status } from '../../../src/ui/model/cluster-state.js';
-import { fieldPatch } from '../../../src/ui/model/field-patch.js';
+import { fieldPatch, fieldValue } from '../../../src/ui/model/field-patch.js';
 import { matches } from '../../../src/ui/model/filter.js';
 import { podState } from '../../../src/ui/model/pod-state.js';
 import { bytesText } from '../../../src/base/bytes-text.js';
 import { cpuOf, cpuText } from '../../../src/ui/model/quantities.js';
-import { durationText } from '../../../src/ui/model/time.js';
+import { durationText, localTime, withLocalTimes } from '../../../src/ui/model/time.js';
 import { homeOf } from '../../../src/ui/model/token.js';
 import { claimsFullness } from '../../../src/api/summaries/volume-use.js';
 import { volumesOf } from '../../../src/ui/model/volumes.js';
+import { placeIn } from '../../../src/ui/model/kinds.js';
 
 describe('the dashboard', () => {
+  it('keeps the time in a command as it has to be typed', () => {
+    const time = '2030-01-02T03:04:05Z';
+    assert.equal(
+      withLocalTimes(`Took ${time}; skein rewind --to ${time}`),
+      `Took ${localTime(time)}; skein rewind --to ${time}`,
+    );
+  });
+
+  it('finds the kind and namespace in the path of an object, and the value of a field', () => {
+    const paths = [
+      '/api/v1/namespaces/shop',
+      '/api/v1/namespaces/shop/pods/web',
+      '/apis/apps/v1/namespaces/shop/deployments/web',
+    ];
+    assert.deepEqual(paths.map(placeIn), [
+      { group: '', resource: 'namespaces', namespace: '' },
+      { group: '', resource: 'pods', namespace: 'shop' },
+      { group: 'apps', resource: 'deployments', namespace: 'shop' },
+    ]);
+    const pod = { spec: { containers: [{ name: 'app', image: 'web:1' }] } };
+    const fields = ['spec.containers[name=app].image', 'spec.containers[name=gone].image', 'spec.constructor'];
+    assert.deepEqual(
+      fields.map((field) => fieldValue(pod, field)),
+      ['web:1', undefined, undefined],
+    );
+  });
+
   it('tells where volumes come from, and how full claims are', () => {
     const spec = {
       volumes: [

@@ -1,6 +1,6 @@
 /** The buttons that restart, stop, start and roll back a project, and the output of these commands. */
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ProjectMessage } from '../../../api/skein/project-commands.js';
 import type { Application } from '../../../api/summaries/applications.js';
 import { useApp } from '../../app.js';
@@ -40,30 +40,36 @@ export interface Commands {
 
 const textOf = (message: ProjectMessage) => ('text' in message ? withLocalTimes(message.text) : '');
 
+/** How much a rewind discards grows while the user reads. */
+const essenceOf = (plan: string) => plan.replaceAll(/writes of the last .*/g, '');
+
 /** A command is first checked by a dry run, whose plan and warnings the user confirms. */
 export function useCommands(namespace: string): Commands {
   const { api, dialogue } = useApp();
   const [run, setRun] = useState<Run>();
   const [ended, setEnded] = useState(0);
+  const isLeft = useRef(false);
+  useEffect(() => () => void (isLeft.current = true), []);
   async function begin(action: Action, project: string, to?: number): Promise<void> {
     const [label, effect] = ACTIONS[action];
     const request = { namespace, project, command: action, to };
     let output = '';
     const show = (state: Run['state'], more = '') => setRun({ action, state, output: (output += more) });
     try {
-      show('checking');
-      const planned = await askCommand(api, request);
-      const [plan, after] = [planned.map(textOf).join(''), planned.find((one) => one.type === 'plan')?.after];
-      setRun(undefined);
-      if (
-        !(await dialogue.ask(
-          action === 'rollbackData' ? `Roll back ${project} with its data?` : `${label} ${project}?`,
-          [effect],
-          label,
-          plan,
-        ))
-      )
-        return;
+      const title = action === 'rollbackData' ? `Roll back ${project} with its data?` : `${label} ${project}?`;
+      let agreed: { readonly plan: string; readonly after: string | undefined } | undefined;
+      // A change with kubectl is no operation, so the plan is made again after the answer.
+      for (;;) {
+        show('checking');
+        const planned = await askCommand(api, request);
+        const [plan, after] = [planned.map(textOf).join(''), planned.find((one) => one.type === 'plan')?.after];
+        if (agreed && (agreed.after !== after || essenceOf(agreed.plan) === essenceOf(plan))) break;
+        setRun(undefined);
+        const text = agreed ? ['The project has changed since you were asked.', effect] : [effect];
+        if (isLeft.current || !(await dialogue.ask(title, text, label, plan))) return;
+        agreed = { plan, after };
+      }
+      const { after } = agreed;
       show('running');
       const ok = await runCommand(api, { ...request, after, isDryRun: false }, (one) => show('running', textOf(one)));
       show(ok ? 'done' : 'failed');
@@ -109,9 +115,14 @@ export function CommandButtons({
 }
 
 export function CommandOutput({ commands: { run, dismiss } }: { readonly commands: Commands }): JSX.Element | null {
+  // The button may be far below.
+  const place = useRef<HTMLElement>(null);
+  useEffect(() => {
+    if (run?.state !== 'checking') place.current?.scrollIntoView({ block: 'center' });
+  }, [run?.state]);
   if (!run) return null;
   return (
-    <section class="card report" aria-label="Command" aria-live="polite">
+    <section ref={place} class="card report" aria-label="Command" aria-live="polite">
       <div class="bar">
         <h2>{ACTIONS[run.action][0]}</h2>
         <State tone={TONES[run.state]}>{run.state}</State>

@@ -11,11 +11,13 @@ import { changeVariable } from '../../net/git-variables.js';
 import { Dim } from '../../parts/small.js';
 import { useAllowed } from '../../parts/use-allowed.js';
 import { VariableRow } from './variable-row.js';
+import { Absence, loadOf } from '../../parts/absence.js';
 
 const SHARED = variablesKey();
 
-export function GitVariables({ of }: { readonly of: GitReport }): JSX.Element {
+export function GitVariables({ of }: { readonly of: GitReport }): JSX.Element | null {
   const mayChange = useAllowed('update', SECRETS, runnerNamespace(of.source));
+  if (mayChange === undefined) return null;
   if (mayChange) return <Editor of={of} />;
   return <p class="quiet">An administrator changes its variables, here or with skein git env.</p>;
 }
@@ -23,7 +25,8 @@ export function GitVariables({ of }: { readonly of: GitReport }): JSX.Element {
 function Editor({ of: { source, deployment } }: { readonly of: GitReport }): JSX.Element {
   const { api, dialogue } = useApp();
   const query = `fieldSelector=metadata.name%3D${KEYS}`;
-  const [keys] = useObjects(SECRETS, { namespace: runnerNamespace(source), query }).all.value;
+  const found = useObjects(SECRETS, { namespace: runnerNamespace(source), query });
+  const [keys] = found.all.value;
   const [name, setName] = useState('');
   const [value, setValue] = useState('');
   // All previews of a source have the same variables.
@@ -33,22 +36,34 @@ function Editor({ of: { source, deployment } }: { readonly of: GitReport }): JSX
       .sort(([a], [b]) => compareText(a, b))
       .map(([variable, text]) => ({ key, name: variable, value: text })),
   );
+  const shown = (key: string, variable: string) => rows.find((one) => one.key === key && one.name === variable)?.value;
+
   async function unset(key: string, variable: string): Promise<void> {
     const whom = key === SHARED ? `Every project of ${source} that uses it` : 'The project';
     if (await dialogue.ask(`Unset ${variable}?`, [`${whom} is deployed without it. Its value is not kept.`], 'Unset'))
       await dialogue.act(`${variable} is unset`, () =>
-        changeVariable(api, { source, key, name: variable, value: undefined }),
+        changeVariable(api, { source, key, name: variable, seen: shown(key, variable), value: undefined }),
       );
   }
   async function submit(event: Event): Promise<void> {
     event.preventDefault();
-    if (!(await dialogue.act(`${name} is set`, () => changeVariable(api, { source, key: own, name, value })))) return;
+    if (
+      !(await dialogue.act(`${name} is set`, () =>
+        changeVariable(api, { source, key: own, name, seen: shown(own, name), value }),
+      ))
+    )
+      return;
     setName('');
     setValue('');
   }
   return (
     <section class="card report" aria-label="Variables of the Git source">
       <h2>Kept by the Git source {source}</h2>
+      {rows.length === 0 ? (
+        <div class="quiet">
+          <Absence of={loadOf(found)}>It keeps none.</Absence>
+        </div>
+      ) : undefined}
       <ul class="rows">
         {rows.map(({ key, ...one }) => (
           <VariableRow key={`${key} ${one.name}`} {...one}>

@@ -83,7 +83,7 @@ export const ProjectGit = ({ of: { source, url, deployment, log } }: { readonly 
         ['Reason', deployment.message],
       ]}
     />
-    <pre class="document" tabIndex={0} aria-label="Log of the deployment">
+    <pre class="document output" tabIndex={0} aria-label="Log of the deployment">
       {log.offset > 0 ? '…\n' : ''}
       {log.text}
     </pre>

@@ -11,6 +11,7 @@ import { durationText, rfc3339, timeOfDay } from '../../model/time.js';
 import { Dim, Facts, Link, LocalTime, State } from '../../parts/small.js';
 import { useAllowed } from '../../parts/use-allowed.js';
 import { placeOf } from '../../places.js';
+import { Absence, loadOf, type Loaded } from '../../parts/absence.js';
 
 const TONES = { queued: 'busy', running: 'busy', succeeded: 'good', failed: 'bad' } as const;
 
@@ -19,9 +20,11 @@ const outputText = (text: string) => text.replaceAll(/^\S{20,35}/gm, (time) => t
 function ScheduledJob({
   cronJob,
   jobs,
+  loaded,
 }: {
   readonly cronJob: Stored<CronJob>;
   readonly jobs: readonly Stored<Job>[];
+  readonly loaded: Loaded;
 }): JSX.Element {
   const { api, clock, dialogue } = useApp();
   const {
@@ -60,7 +63,7 @@ function ScheduledJob({
         of={[
           ['Schedule', `${spec?.schedule} (${spec?.timeZone ?? 'UTC'})`],
           ['Next run', nextMs === undefined ? 'It is stopped.' : <LocalTime at={rfc3339(nextMs)} />],
-          ['Last runs', runs.length > 0 ? history : 'None yet.'],
+          ['Last runs', runs.length > 0 ? history : <Absence of={loaded}>None yet.</Absence>],
         ]}
       />
       {output ? <pre class="output">{outputText(output)}</pre> : undefined}
@@ -75,11 +78,11 @@ export function ProjectJobs({
   readonly namespace: string;
   readonly cronJobs: readonly Stored<CronJob>[];
 }): JSX.Element {
-  const jobs = useObjects(JOBS, { namespace }).all.value;
+  const jobs = useObjects(JOBS, { namespace });
   return (
     <ol aria-label="Scheduled jobs">
       {cronJobs.map((one) => (
-        <ScheduledJob key={one.metadata.uid} cronJob={one} jobs={jobs} />
+        <ScheduledJob key={one.metadata.uid} cronJob={one} jobs={jobs.all.value} loaded={loadOf(jobs)} />
       ))}
     </ol>
   );

@@ -13,7 +13,7 @@ import {
 import { bytesText } from '../../../base/bytes-text.js';
 import { useApp } from '../../app.js';
 import { cpuText } from '../../model/quantities.js';
-import { Failure } from '../../parts/failure.js';
+import { Absence } from '../../parts/absence.js';
 import { Table, type Column } from '../../parts/table.js';
 import { Chart } from '../../parts/use-chart.js';
 import { usePolled } from '../../parts/use-polled.js';
@@ -88,7 +88,7 @@ export function ProjectUsage({ namespace }: { readonly namespace: string }): JSX
           ))}
         </select>
       </div>
-      {failure ? <Failure failure={failure} /> : undefined}
+
       {report?.missing.length ? (
         <p class="notice">The figures of {report.missing.join(', ')} are missing.</p>
       ) : undefined}
@@ -100,7 +100,7 @@ export function ProjectUsage({ namespace }: { readonly namespace: string }): JSX
         items={services}
         columns={COLUMNS}
         keyOf={({ name }) => name}
-        empty={report || failure ? 'Nothing was measured in that time.' : 'Loading …'}
+        empty={<Absence of={{ complete: report !== undefined, failure }}>Nothing was measured in that time.</Absence>}
       />
     </>
   );

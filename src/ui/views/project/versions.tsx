@@ -13,6 +13,8 @@ import { Ago, Dim, Facts, LocalTime, State } from '../../parts/small.js';
 import { useAllowed } from '../../parts/use-allowed.js';
 import type { Polled } from '../../parts/use-polled.js';
 import { isBusy, type Commands } from './commands.js';
+import { withLocalTimes } from '../../model/time.js';
+import { userText } from '../../model/token.js';
 
 interface Props {
   readonly of: Application;
@@ -32,7 +34,7 @@ const When = ({ at }: { readonly at: string }): JSX.Element => (
   </>
 );
 
-/** A version names only images, so other changes cannot be told apart. */
+/** For a version whose changes were not recorded, or a user who may not see them. */
 function changesOf({ services, of }: VersionSummary, before: VersionSummary | undefined): string | undefined {
   if (of !== undefined) return `Returns to version ${of}.`;
   if (!before) return undefined;
@@ -55,14 +57,14 @@ interface VersionProps extends Props {
 }
 
 function Version({ version, before, mayChange, of, commands }: VersionProps): JSX.Element {
-  const { number, time, outcome, author, commit, subject, failure, isDeployed, hasData, services } = version;
+  const { number, time, outcome, author, commit, subject, failure, changes, isDeployed, hasData, services } = version;
   return (
     <li class="card report">
       <div class="bar">
         <When at={time} />
         <span>
           Version {number}
-          {author ? ` by ${author}` : ''}
+          {author ? ` by ${userText(author)}` : ''}
         </span>
         {commit ? (
           <span>
@@ -73,30 +75,33 @@ function Version({ version, before, mayChange, of, commands }: VersionProps): JS
           <State tone="bad">{outcome === 'Undone' ? 'failed, taken back' : 'failed'}</State>
         ) : undefined}
         {outcome === 'Deployed' && isDeployed ? <State tone="good">deployed</State> : undefined}
-        {mayChange && outcome === 'Deployed' && !isDeployed ? (
-          <button
-            type="button"
-            class="end"
-            disabled={isBusy(commands.run)}
-            onClick={() => void commands.begin('rollback', of.name, number)}
-          >
-            Roll back to this
-          </button>
-        ) : undefined}
-        {mayChange && hasData ? (
-          <button
-            type="button"
-            class="end"
-            disabled={isBusy(commands.run)}
-            onClick={() => void commands.begin('rollbackData', of.name, number)}
-          >
-            Roll back with data
-          </button>
-        ) : undefined}
+        <span class="buttons end">
+          {mayChange && outcome === 'Deployed' && !isDeployed ? (
+            <button
+              type="button"
+              disabled={isBusy(commands.run)}
+              onClick={() => void commands.begin('rollback', of.name, number)}
+            >
+              Roll back to this
+            </button>
+          ) : undefined}
+          {mayChange && hasData ? (
+            <button
+              type="button"
+              disabled={isBusy(commands.run)}
+              onClick={() => void commands.begin('rollbackData', of.name, number)}
+            >
+              Roll back with data{' '}
+            </button>
+          ) : undefined}
+        </span>
       </div>
-      <p class="quiet">{changesOf(version, before)}</p>
+      {changes === undefined || version.of !== undefined ? (
+        <p class="quiet">{changesOf(version, before)}</p>
+      ) : undefined}
+      {changes === undefined ? undefined : <pre class="output">{changes}</pre>}
       <Facts of={services.map((one) => [one.name, one.images.map(shortened).join(', ')])} />
-      {failure ? <pre class="output">{failure}</pre> : undefined}
+      {failure ? <pre class="output notice bad">{withLocalTimes(failure)}</pre> : undefined}
     </li>
   );
 }
@@ -129,19 +134,28 @@ function Point({
   );
 }
 
-/** It is read again when `revision` changes. */
+/** Points come and expire without an operation. */
+const EVERY_MS = 15_000;
+
+/** It is read again at once when `revision` changes. */
 export function ProjectVersions({ revision, ...rest }: Props & { readonly revision: string }): JSX.Element {
-  const props = { ...rest, mayChange: useAllowed('patch', DEPLOYMENTS, rest.of.namespace) };
+  const props = { ...rest, mayChange: useAllowed('patch', DEPLOYMENTS, rest.of.namespace) === true };
   const { namespace, name } = props.of;
-  const { api } = useApp();
+  const { api, clock } = useApp();
   const [{ value: history, failure }, setAnswer] = useState<Polled<ProjectHistory | undefined>>({});
   useEffect(() => {
     let isOutdated = false;
-    readHistory(api, namespace, name).then(
-      (value) => isOutdated || setAnswer({ value }),
-      (error: Error) => isOutdated || setAnswer({ failure: error }),
-    );
-    return () => void (isOutdated = true);
+    const read = () =>
+      void readHistory(api, namespace, name).then(
+        (value) => isOutdated || setAnswer({ value }),
+        (error: Error) => isOutdated || setAnswer({ failure: error }),
+      );
+    read();
+    const cancel = clock.interval(EVERY_MS, () => document.visibilityState === 'visible' && read());
+    return () => {
+      isOutdated = true;
+      cancel();
+    };
   }, [namespace, name, revision]);
   if (failure) return <Failure failure={failure} />;
   const { versions = [], points = [], notes = [] } = history ?? {};
