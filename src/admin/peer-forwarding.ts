@@ -11,13 +11,13 @@ import { dialWithin } from '../base/dial-timeout.js';
 import { errorText } from '../base/log.js';
 import { pollUntil } from '../base/poll.js';
 import { ApiError, notFoundPath } from '../api/errors.js';
+import { workerIdOf } from '../api/workers/nodes.js';
 import type { NodeServers } from '../cluster/network/node-servers.js';
 import type { RouteCall } from '../control/apiserver/http/routes.js';
 import { sendBytes } from '../control/apiserver/http/response.js';
 import { ADMIN, type CertificatePem, type ClusterCa } from '../security/ca/authority.js';
 import type { PeerMesh } from '../p2p/peer-mesh.js';
 import type { Replica } from '../store/replication/replica.js';
-import { isWorkerIn } from './join-endpoints.js';
 import { askWitness } from './witness-upgrades.js';
 
 const FORWARDED = ['skein/v1/status', 'skein/v1/upgrade', 'skein/v1/chaos', 'skein/v1/role'];
@@ -75,8 +75,9 @@ export class PeerForwarder {
 
   private async exchange(name: string, path: string, { request, response, upload }: RouteCall): Promise<Answer> {
     const { replica, servers } = this.deps;
+    const node = replica.get({ group: '', resource: 'nodes', namespace: '', name });
     // A worker's API port leads to a peer.
-    const server = isWorkerIn(replica, name) ? servers.kubelet(name) : servers.api(name);
+    const server = workerIdOf(node) === undefined ? servers.api(name) : servers.kubelet(name);
     if (!server) throw new Error('it is not connected');
     const { certPem: cert, keyPem: key } = await this.certificate();
     const options = { ...server, cert, key, path, method: request.method, agent: false };
