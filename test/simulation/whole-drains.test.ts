@@ -141,6 +141,14 @@ describe('the drain of a node', function () {
     await assert.rejects(patch(node, drainPatch(true)), /is not ready.*skein peer remove/);
   });
 
+  it('stays drained without a majority, but says so', async () => {
+    const alone = world.sim.leader ?? assert.fail();
+    await patch(alone.id, drainPatch(false));
+    await untilSays(alone.id, /^PodsGone: $/);
+    for (const peer of world.sim.peers) if (peer !== alone) peer.crash();
+    await untilSays(alone.id, /^PodsGone: .*the peers have no majority now$/s, 60_000);
+  });
+
   it('leaves a pod without a controller until it is forced', async () => {
     const nodeName = world.sim.peers[1]?.id ?? '';
     const containers = [{ name: 'c', image: 'app:1', command: ['sleep', '1000000'] }];

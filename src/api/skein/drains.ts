@@ -76,3 +76,10 @@ export function drainLosses(pods: readonly Pod[], isForced: boolean): string[] {
     ...about(scratch, 'What these keep in emptyDir volumes is lost'),
   ];
 }
+
+/** Whether pods have come, while the user was asked, that the question would have named. */
+export function hasUnseenLosses(seen: readonly Pod[], present: readonly Pod[], isForced: boolean): boolean {
+  const uids = new Set(seen.map(({ metadata }) => metadata.uid));
+  const unseen = present.filter(({ metadata }) => !uids.has(metadata.uid));
+  return drainLosses(unseen, isForced).length > 0;
+}

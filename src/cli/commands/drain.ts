@@ -1,7 +1,7 @@
 /** `skein drain`: asks for the drain of a node and follows it. The peers carry it out, so it goes on without this. */
 import type { Command } from 'commander';
 import { NODES } from '../../api/resource.js';
-import { CANCEL_DRAIN, drainLosses, drainOf, type NodeDrain } from '../../api/skein/drains.js';
+import { CANCEL_DRAIN, drainLosses, drainOf, hasUnseenLosses, type NodeDrain } from '../../api/skein/drains.js';
 import type { Client } from '../../client/client.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -61,8 +61,11 @@ async function drain(node: string, flags: Flags, context: CliContext): Promise<v
   }
   const isForced = flags.force === true;
   if (!present || (isForced && present.reason !== 'PodsGone')) {
-    for (const loss of drainLosses(await podsOn(client, node), isForced)) context.stderr.write(`${printable(loss)}\n`);
+    const seen = await podsOn(client, node);
+    for (const loss of drainLosses(seen, isForced)) context.stderr.write(`${printable(loss)}\n`);
     await confirm(`Drain ${node}?`, flags, context);
+    if (hasUnseenLosses(seen, await podsOn(client, node), isForced))
+      throw new CliError(`node ${node} has got new pods: run this again to see what would be lost`);
     await askForDrain(client, node, isForced);
   }
   if (!flags.wait) return say(`the drain is in progress: follow it with \`skein drain ${node}\``);

@@ -63,7 +63,7 @@ export async function removeMachine(
     departure.announce();
     for (const text of leftPaths(await podsOn(client, node))) context.stderr.write(`Warning: ${printable(text)}\n`);
     let cordoned = await departure.moveVolumes();
-    const hadDrain = drainOf(before.nodes.find(({ metadata }) => metadata.name === node)) !== undefined;
+    const wasForced = drainOf(before.nodes.find(({ metadata }) => metadata.name === node))?.isForced;
     try {
       if (!flags.force && obstacleOf(before, node, status, flags) === undefined) {
         cordoned ??= await cordon(client, before, node);
@@ -75,7 +75,7 @@ export async function removeMachine(
       if (isMember) await deps.revoke();
     } catch (error) {
       if (cordoned !== undefined) await uncordon(client, cordoned, context);
-      else if (!hadDrain) await cancelDrain(client, node, context);
+      else if (!wasForced) await cancelDrain(client, node, context);
       throw error;
     }
   }

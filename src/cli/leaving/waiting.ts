@@ -9,8 +9,8 @@ import { progress } from '../service.js';
 const POLL_MS = 1_000;
 
 /**
- * Repeats `step` until it names nothing to wait for, and prints what is new of that. Resolves with a summary if the time
- * runs out. A server's error is waited out too, because an election follows the removal of the sequencer.
+ * Repeats `step` until it names nothing to wait for, and prints what is new of that. Resolves with a summary if the
+ * time runs out. A server's error is waited out too, because an election follows the removal of the sequencer.
  */
 export async function waitFor(
   context: CliContext,

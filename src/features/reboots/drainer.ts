@@ -31,6 +31,7 @@ const SETTLED_MS = 10_000;
 const RETRY_MS = 5_000;
 /** A Node's condition has at most this many lines, which is one for each pod of a full node. */
 const MAX_LINES = 110;
+const NO_MAJORITY = 'the peers have no majority now';
 
 export class Drainer {
   /** Why the API last refused to evict or duplicate a pod, by node and by the pod's uid. */
@@ -88,9 +89,12 @@ export class Drainer {
       ...(isReady(node) ? [] : [`node ${name} to be ready, because only it can tell that its pods have stopped`]),
       ...(hasMajority ? [] : ['a majority of the peers']),
     ];
-    // A drained machine is meant to be switched off.
-    if (awaited.length > 0)
-      return wish.reason === 'PodsGone' ? wish : ({ reason: 'Draining', lines: awaited } as const);
+    if (awaited.length > 0) {
+      if (wish.reason !== 'PodsGone') return { reason: 'Draining', lines: awaited } as const;
+      // A drained machine is meant to be switched off, so it stays drained.
+      const lines = wish.lines.filter((line) => line !== NO_MAJORITY);
+      return { reason: 'PodsGone', lines: hasMajority ? lines : [...lines, NO_MAJORITY] } as const;
+    }
     const readyBefore = this.readyBefore.getOrInsertComputed(name, () => readyPodsOn(cluster, name));
     const plan = planNodeDrain(cluster, name, wish, { refusals: this.refusalsOn(name), readyBefore });
     await this.carryOut(name, plan, wish.sinceMs.toString(36).slice(-3), node.metadata.annotations?.[DRAIN]);

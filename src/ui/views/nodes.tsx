@@ -2,7 +2,15 @@ import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { Stored } from '../../api/object.js';
 import { drainRefusal } from '../../api/previous-release.js';
-import { CANCEL_DRAIN, drainLosses, drainOf, drainPatch, UNCORDON, type NodeDrain } from '../../api/skein/drains.js';
+import {
+  CANCEL_DRAIN,
+  drainLosses,
+  drainOf,
+  drainPatch,
+  hasUnseenLosses,
+  UNCORDON,
+  type NodeDrain,
+} from '../../api/skein/drains.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
 import { useApp, useObjects, type App } from '../app.js';
 import { NODES, PODS } from '../kinds.js';
@@ -272,8 +280,7 @@ async function askForDrain(app: App, name: string, nodes: readonly Node[], isFor
     'The drain goes on when you close this page.',
   ];
   if (!(await dialogue.ask(`${isForced ? 'Force the drain of' : 'Drain'} ${name}?`, text, 'Drain'))) return;
-  const unseen = (await readPods()).filter(({ metadata }) => !seen.some((one) => one.metadata.uid === metadata.uid));
-  if (drainLosses(unseen, isForced).length > 0)
+  if (hasUnseenLosses(seen, await readPods(), isForced))
     return dialogue.tell(`${name} has got new pods: drain it again to see what would be lost`, true);
   await dialogue.act(`The drain of ${name} has begun`, () => patchNode(app, name, drainPatch(isForced)));
 }

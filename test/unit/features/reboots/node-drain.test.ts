@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Stored } from '../../../../src/api/object.js';
-import { drainLosses } from '../../../../src/api/skein/drains.js';
+import { drainLosses, hasUnseenLosses } from '../../../../src/api/skein/drains.js';
 import type { Pod } from '../../../../src/api/types/core-v1.js';
 import { planNodeDrain } from '../../../../src/features/reboots/drain.js';
 import { cluster, MINUTE, node, NOW, peers, pod, replicas, volume, type State } from './states.js';
@@ -82,6 +82,12 @@ describe('the drain that a Node asks for', () => {
       assert.deepEqual(plan(state), ['', 'PodsGone', 'a holds the only current copy of claim ns/data']);
     assert.deepEqual(plan({ volumes: [volume('b', { copies: 'a,b' })] }), ['', 'PodsGone']);
     assert.deepEqual(plan({ peers: peers('a b') }), ['', 'PodsGone', 'the cluster has no majority while a is away']);
+  });
+
+  it('asks again only if a pod has come that would be lost', () => {
+    assert.equal(hasUnseenLosses([DB], [DB, BARE], true), true);
+    assert.equal(hasUnseenLosses([DB, BARE], [BARE], true), false);
+    assert.equal(hasUnseenLosses([], [DB], false), false);
   });
 
   it('names what would be lost before it begins', () => {
