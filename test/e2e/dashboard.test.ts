@@ -1,5 +1,8 @@
 /** The dashboard in Chromium, on three hosts: each view, and what becomes of an open page when peers die and part. */
 import assert from 'node:assert/strict';
+import { hash } from 'node:crypto';
+import { once } from 'node:events';
+import { connect } from 'node:tls';
 import type { Locator, Page } from 'playwright-core';
 import { receiverSecret } from '../../src/api/alerts/receiver.js';
 import { PROBLEMS_PATH, type ProblemList } from '../../src/api/problems/problem.js';
@@ -11,6 +14,7 @@ import { useProject } from './harness/compose.js';
 import { loudlySkipped, note } from './harness/report.js';
 import { eachGoesOn } from './harness/steps.js';
 import { eventually } from '../support/eventually.js';
+import { webhookServer } from '../support/alert-servers.js';
 
 /** Pods end at once when they are told to. */
 const SHOP = `
@@ -124,12 +128,14 @@ describe('the dashboard', function () {
   const project = useProject(cluster);
   eachGoesOn();
   let browser: Browser;
+  let wary: Browser | undefined;
   let page: Page;
   let errors: string[];
   before(async function () {
     if (program !== undefined) browser = await Browser.open(program);
   });
   after(async function () {
+    await wary?.close();
     if (program !== undefined) await browser.close();
   });
 
@@ -210,6 +216,43 @@ describe('the dashboard', function () {
     await button('Roll back to this').click();
     await confirm('Roll back');
     await page.getByRole('heading', { name: 'Version 3' }).waitFor();
+  });
+
+  it('previews an edit of a workload as just the changed line', async () => {
+    await button('Edit').click();
+    const text = await page.getByLabel('Manifest').inputValue();
+    await page.getByLabel('Manifest').fill(text.replace('sleep 1;', 'sleep 2;'));
+    await button('Show what changes').click();
+    const changed = page.getByLabel('Differences').locator('.added, .removed');
+    await changed.first().waitFor();
+    assert.deepEqual(
+      (await changed.allInnerTexts()).map((line) => /sleep \d/.exec(line)?.[0]),
+      ['sleep 1', 'sleep 2'],
+    );
+  });
+
+  it('does not scale, roll back or delete what has changed since the user saw it', async () => {
+    const kubectl = (line: string) => cluster.kubectlMust(1, line.split(' '));
+    await view('Workloads');
+    await row(/^shop/).getByRole('link').click();
+    await page.getByLabel('Replicas').fill('1');
+    await kubectl('scale deployment shop --replicas=2');
+    await button('Scale').click();
+    await page.getByText('Someone else has scaled shop to 2.').waitFor();
+    await kubectl('scale deployment shop --replicas=3');
+    await page.getByRole('tab', { name: 'Versions' }).click();
+    await button('Roll back to this').first().click();
+    await kubectl('set env deployment/shop SEASON=winter');
+    await confirm('Roll back');
+    await page.getByText('shop has got a newer version since you were asked').waitFor();
+    await kubectl('create configmap twice');
+    await page.goto(new URL('#/objects/-/v1/configmaps/default/twice', page.url()).href);
+    await button('Delete').click();
+    await kubectl('delete configmap twice');
+    await kubectl('create configmap twice');
+    await confirm('Delete');
+    await page.getByText('twice was deleted and created again').waitFor();
+    await kubectl('delete configmap twice');
   });
 
   it('leads from a Service to its pods', async () => {
@@ -453,6 +496,17 @@ data: { tea: black }`);
     await button('Apply').click();
     await page.getByText('ConfigMap prices: someone else has changed it').waitFor();
     assert.equal((await api.get(path)).data.salt, 'theirs');
+    // Another tab has the same field manager, so the server sees no conflict.
+    const pepper = (value: string) => JSON.stringify({ ...manifest, data: { pepper: value } });
+    await page.getByLabel('Manifest').fill(pepper('mine'));
+    await button('Show what changes').click();
+    await button('Apply').waitFor();
+    await cluster.kubectlMust(1, ['apply', '--server-side', '--field-manager=skein-dashboard', '-f', '-'], {
+      input: pepper('theirs'),
+    });
+    await button('Apply').click();
+    await button('Apply').waitFor({ state: 'detached' });
+    assert.equal((await api.get(path)).data.pepper, 'theirs');
   });
 
   it('shows a user only what they may see, on a phone too', async () => {
@@ -473,12 +527,62 @@ data: { tea: black }`);
       .waitFor();
     await assertAccessible(phone.page, 'Pods on a dark phone');
     assert.equal(await phone.page.evaluate('document.documentElement.scrollWidth'), 390, 'nothing sticks out');
+    const doors = await phone.page.getByRole('navigation').getByRole('link').allInnerTexts();
+    assert.deepEqual(
+      doors.filter((one) => /Nodes|Cluster|Alerts|Conflicts|Apply/.test(one)),
+      [],
+    );
+    await phone.page.goto(new URL('/ui/#/workloads/Deployment/default/shop?tab=versions', page.url()).href);
+    await phone.page.getByRole('heading', { name: 'Version 3' }).waitFor();
+    assert.equal(await phone.page.getByRole('button', { name: /^(Roll back to this|Scale|Restart|Edit)$/ }).count(), 0);
     await phone.page.goto(new URL('/ui/#/cluster', page.url()).href);
     await phone.page.getByText('You may not see or do this.').waitFor();
     await phone.page.context().close();
   });
 
-  it('goes on through another peer when its own is killed', async () => {
+  it("never shows one user's confirmation to the next", async () => {
+    const kubectl = (line: string) => cluster.kubectlMust(1, line.split(' '));
+    await kubectl('create serviceaccount leaver');
+    await kubectl('create rolebinding leaver --clusterrole=edit --serviceaccount=default:leaver');
+    const [leaver, viewer] = await Promise.all(
+      ['leaver', 'viewer'].map(async (name) => (await kubectl(`create token ${name}`)).trim()),
+    );
+    const { page: tab } = await browser.page();
+    const signIn = (token?: string) =>
+      tab.goto(new URL(`/ui/#token=${token}&/workloads/Deployment/default/shop`, page.url()).href);
+    async function ask(): Promise<void> {
+      await signIn(leaver);
+      await tab.getByRole('button', { name: 'Restart', exact: true }).click();
+      await tab.getByRole('dialog').waitFor();
+    }
+    await ask();
+    await signIn(viewer);
+    await tab.getByRole('dialog').waitFor({ state: 'detached' });
+    await ask();
+    await kubectl('delete serviceaccount leaver');
+    await tab.getByText('Your link or session has expired').waitFor();
+    await tab.getByLabel('Token').fill(viewer ?? '');
+    await tab.getByRole('button', { name: 'Sign in' }).click();
+    await tab.getByRole('tab', { name: 'Versions' }).waitFor();
+    assert.equal(await tab.getByRole('dialog').count(), 0);
+    await tab.context().close();
+  });
+
+  /** A page of a browser that trusts the certificate of h1, and no other. */
+  async function waryPage(): Promise<Page> {
+    const socket = connect({ host: cluster.lab.address(1), port: 6443, rejectUnauthorized: false });
+    await once(socket, 'secureConnect');
+    const key = socket.getPeerX509Certificate()!.publicKey.export({ type: 'spki', format: 'der' });
+    socket.destroy();
+    wary = await Browser.open(program!, `--ignore-certificate-errors-spki-list=${hash('sha256', key, 'base64')}`);
+    const { page: own } = await wary.page({ ignoreHTTPSErrors: false });
+    await own.goto((await cli('ui', '--no-open')).trim());
+    await own.getByText('through h1').waitFor();
+    return own;
+  }
+
+  it('goes on through another peer when its own is killed, or offers the others if the browser does not trust them', async () => {
+    const untrusting = await waryPage();
     await view('Cluster');
     await row(/^h1.*orders the writes/).waitFor();
     assert.match(await page.title(), /^Cluster · skein-[0-9a-f]{8}$/);
@@ -493,6 +597,14 @@ data: { tea: black }`);
     await view('Pods');
     await (await cluster.api(2)).call('DELETE', '/api/v1/namespaces/default/pods/latecomer');
     await row(/^latecomer/).waitFor({ state: 'detached' });
+    const silence = untrusting.getByRole('alert').filter({ hasText: 'No peer answers this page' });
+    const address = await silence.getByRole('link', { name: 'h2' }).getAttribute('href');
+    await wary?.close();
+    // As after the user has accepted that certificate.
+    const { page: moved } = await browser.page();
+    await moved.goto(address ?? '');
+    await moved.getByText('through h2').waitFor();
+    await moved.context().close();
   });
 
   it('tells of a split, and shows both values of what a merge overrode', async () => {
@@ -500,7 +612,14 @@ data: { tea: black }`);
     await cluster.allReady();
     await view('Cluster');
     await page.getByText('3 peers, together').waitFor();
+    const token = (await cluster.kubectlMust(1, ['create', 'token', 'viewer'])).trim();
+    const { page: cutOff } = await browser.page();
+    await cutOff.goto(`https://${cluster.lab.address(1)}:6443/ui/#token=${token}`);
+    await cutOff.getByText('through h1').waitFor();
     await cluster.lab.split('1', '2 3');
+    await cutOff.getByRole('alert').getByText('h1 reaches no majority of the peers').waitFor({ timeout: 60_000 });
+    await assertAccessible(cutOff, 'a peer without a majority');
+    await cutOff.context().close();
     await page.getByText('The cluster is partitioned.').waitFor();
     await (await cluster.api(1)).patch(SHELF, { data: { tea: 'white' } });
     await (await cluster.api(2)).patch(SHELF, { data: { tea: 'oolong' } });
@@ -509,25 +628,43 @@ data: { tea: black }`);
     await view('Conflicts');
     await page.getByText('oolong').waitFor();
     await assertAccessible(page, 'Conflicts');
+    await (await cluster.api(2)).patch(SHELF, { data: { tea: 'later' } });
     await button('Use this instead').click();
+    await page.getByRole('dialog').getByText('later', { exact: true }).waitFor();
+    await confirm('Replace it');
     await eventually('the other value is back', 20_000, async () => {
       return (await (await cluster.api(3)).get(SHELF)).data.tea === 'white';
     });
   });
 
-  it('fails a volume over, after naming the writes that its copy lacks', async () => {
+  it("leads a phone from an alert's link to a volume, and fails it over after naming the writes that its copy lacks", async () => {
     await cluster.kubectlMust(1, ['cordon', 'h1']);
     await project.write({ 'compose.yaml': BLOG });
     await project.must('up');
     const writer = async () => /^blog +site +Bound .* h(\d) +h\d \(/m.exec(await cli('volume', 'list'))?.[1];
     const host = Number((await eventually('the volume is copied', 90_000, writer, { pollMs: 1_000 })).value);
-    const { page: own } = await browser.page();
-    await own.goto((await cli('ui', '--no-open')).trim());
-    await own.getByRole('navigation').getByRole('link', { name: 'Volumes' }).click();
-    await own.getByRole('row', { name: /^site/ }).first().getByRole('link').click();
+    const ntfy = await webhookServer(undefined, cluster.lab.address(1).replace(/\d+$/, '254'));
+    const secret = receiverSecret('phone', { type: 'ntfy', url: `${ntfy.url}/topic` });
+    await (await cluster.api(1)).call('POST', '/api/v1/namespaces/kube-system/secrets', secret);
+    await cli('alerts', 'test').finally(() => ntfy.close());
+    await cli('alerts', 'remove', 'phone');
+    const test = ntfy.requests.map(({ body }): Json => JSON.parse(body)).find(({ title }) => title.includes('a test'));
+    assert.equal(test.click, `https://${cluster.lab.address(1)}:6443/ui/`);
+    const { page: own } = await browser.page({
+      viewport: { width: 375, height: 700 },
+      colorScheme: 'dark',
+      isMobile: true,
+    });
+    await own.goto(test.click);
+    await own.getByLabel('Token').fill(decodeURIComponent(/token=(\S+)/.exec(await cli('ui', '--no-open'))?.[1] ?? ''));
+    await own.getByRole('button', { name: 'Sign in' }).click();
+    await own.getByRole('heading', { name: 'Overview' }).waitFor();
     await cluster.lab.cut(host);
     try {
-      await own.getByRole('main').getByRole('button', { name: 'Fail over' }).click({ timeout: 60_000 });
+      const problem = own.getByRole('listitem').filter({ hasText: 'site waits for its data' });
+      await problem.getByRole('link', { name: 'Project blog' }).click({ timeout: 90_000 });
+      await own.getByText(`node down, on h${host}, copied to h`).waitFor();
+      await problem.getByRole('button', { name: 'Fail over' }).click();
       await own.getByRole('dialog').getByText(`That copy lacks what node h${host} wrote`).waitFor();
       await assertAccessible(own, 'a failover');
       await own.getByRole('dialog').getByRole('button', { name: 'Fail over' }).click();

@@ -14,9 +14,11 @@ export const chromiumProgram = (): string | undefined => PROGRAMS.map((name) => 
 export class Browser {
   private constructor(private readonly chromium: Chromium) {}
 
-  static async open(program: string): Promise<Browser> {
+  static async open(program: string, ...flags: string[]): Promise<Browser> {
     // Root may not use its sandbox.
-    return new Browser(await chromium.launch({ executablePath: program, args: ['--no-sandbox', '--disable-gpu'] }));
+    return new Browser(
+      await chromium.launch({ executablePath: program, args: ['--no-sandbox', '--disable-gpu', ...flags] }),
+    );
   }
 
   /** A page with a session of its own. */
