@@ -342,6 +342,17 @@ describe('OIDC sign-in', function () {
       while ((await stored()) === 'expired') await systemClock.sleep(20);
       assert.equal(provider.refreshes, before + 1);
       assert.equal((await whoIs(await stored()))?.username, ALICE);
+      // A renewal is no new session, which would forget the user's work.
+      provider.idTokenSeconds = 5;
+      await page.evaluate(`sessionStorage.setItem('skein.token', 'expired'); location.hash = '#/apply'`);
+      await page.reload();
+      await page.getByLabel('Manifest').fill('half written');
+      const short = await stored();
+      while ((await stored()) === short) await systemClock.sleep(20);
+      assert.equal(await page.getByLabel('Manifest').inputValue(), 'half written');
+      await page.getByRole('button', { name: 'Sign out' }).click();
+      await page.getByRole('button', { name: /^Continue with/ }).waitFor();
+      assert.equal(await page.evaluate(`sessionStorage.getItem('skein.refresh-token')`), null);
     } finally {
       await browser.close();
     }
