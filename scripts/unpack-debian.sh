@@ -1,38 +1,29 @@
 # shellcheck shell=bash
 # Sourced by the scripts that take programs from another Debian suite without installing them.
 
-# unpack DIRECTORY SUITE PACKAGE...: apt checks the packages against the archive's signed checksums. PACKAGE+ also brings the
-# libraries that the package needs.
-unpack() (
-  to=$1 suite=$2 work=$(mktemp -d) packages=()
-  trap 'rm -rf "$work"' EXIT
+# use_suite DIRECTORY SUITE TYPE...: sets `apt` to an apt-get that knows only that suite, and keeps its lists in DIRECTORY. It checks
+# packages against the archive's signed checksums. A TYPE is deb or deb-src.
+use_suite() {
+  local mirror type
   # shellcheck disable=SC2016 # apt's own variables
   mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Component: main' \
     "Release: $(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" | sed -n 1p)
-  mkdir -p "$work/lists/partial" "$to"
-  cd "$work" || exit
-  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $suite main" >sources.list
-  apt=(apt-get -o "Dir::State::Lists=$work/lists" -o "Dir::Cache=$work" -o Dir::State::status=/dev/null -o Acquire::Languages=none
-    -o Acquire::Retries=3 -o "APT::Sandbox::User=$(id -un)" -o "Dir::Etc::SourceList=$work/sources.list" -o Dir::Etc::SourceParts=-)
+  mkdir -p "$1/lists/partial"
+  for type in "${@:3}"; do
+    echo "$type [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $2 main"
+  done >"$1/sources.list"
+  apt=(apt-get -o "Dir::State::Lists=$1/lists" -o "Dir::Cache=$1" -o Dir::State::status=/dev/null -o Acquire::Languages=none
+    -o Acquire::Retries=3 -o "APT::Sandbox::User=$(id -un)" -o "Dir::Etc::SourceList=$1/sources.list" -o Dir::Etc::SourceParts=-)
+}
+
+# unpack DIRECTORY SUITE PACKAGE...
+unpack() (
+  to=$1 scratch=$(mktemp -d)
+  trap 'rm -rf "$scratch"' EXIT
+  mkdir -p "$to"
+  cd "$scratch" || exit
+  use_suite "$scratch" "$2" deb
   "${apt[@]}" -qq update
-  for package in "${@:3}"; do
-    packages+=("${package%+}")
-    [ "$package" = "${package%+}" ] || mapfile -t -O ${#packages[@]} packages < <(
-      "${apt[@]}" --simulate --no-install-recommends install "${package%+}" | awk '$1 == "Inst" && $2 ~ /^lib/ { print $2 }'
-    )
-  done
-  "${apt[@]}" -qq download "${packages[@]}"
+  "${apt[@]}" -qq download "${@:3}"
   for package in ./*.deb; do dpkg -x "$package" "$to"; done
 )
-
-# relink USR PROGRAM: a program that needs newer libraries gets those of USR, which also holds patchelf. A wrapper would not do,
-# because runc and Buildah execute their own files again.
-relink() {
-  local libraries loader
-  libraries=$1/lib/$(uname -m)-linux-gnu
-  loader=$(echo "$libraries"/ld-linux-*)
-  [[ $(ldd "$1/$2" 2>&1) = *'not found'* ]] || return 0
-  # Another order, or one run, damages an executable with fixed addresses.
-  "$loader" --library-path "$libraries" "$1/bin/patchelf" --force-rpath --set-rpath "$libraries" "$1/$2" &&
-    "$loader" --library-path "$libraries" "$1/bin/patchelf" --set-interpreter "$loader" "$1/$2"
-}

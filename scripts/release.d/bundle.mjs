@@ -197,9 +197,11 @@ const { metafile: ofRare } = await build({
 
 const { metafile: ofDashboard } = await buildUi(join(target, 'ui'));
 cpSync(join(source, 'api/data'), join(target, 'api/data'), { recursive: true });
-for (const folder of ['bin', 'shell', 'lua']) {
+// Buildah is there only after scripts/fetch-buildah, because npm's `prepare` downloads nothing.
+for (const folder of ['bin', 'shell', 'lua', 'buildah']) {
   const from = join(root, 'native', folder);
-  if (existsSync(from)) cpSync(from, join(target, 'native', folder), { recursive: true });
+  const filter = (path) => !basename(path).startsWith('.');
+  if (existsSync(from)) cpSync(from, join(target, 'native', folder), { recursive: true, filter });
 }
 for (const machine of ['linux-x64', 'linux-arm64']) {
   const from = join(root, 'node_modules/classic-level/prebuilds', machine);

@@ -1,5 +1,5 @@
 // The bundle's software bill of materials, in CycloneDX. The packed package.json has no dependencies, so scanners need this to see any.
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** The folders in node_modules of which esbuild has put code into an output. A package that was read but shaken out is not listed. */
@@ -30,6 +30,16 @@ function componentOf(about, integrity = '') {
   };
 }
 
+/** Debian's source packages of Buildah and its libraries, if the bundle has them. */
+function buildahComponents(root) {
+  if (!existsSync(join(root, 'bundle/native/buildah'))) return [];
+  const lock = readFileSync(join(root, 'packaging/buildah.lock'), 'utf8');
+  return Array.from(lock.matchAll(/^source .*\/([^/_]+)_([^/_]+)\.dsc$/gm), ([, name, version]) => {
+    const purl = `pkg:deb/debian/${name}@${encodeURIComponent(version)}?arch=source`;
+    return { type: name.endsWith('buildah') ? 'application' : 'library', 'bom-ref': purl, name, version, purl };
+  });
+}
+
 /** Has no timestamp and no serial number: the same commit gives the same bytes. */
 export function sbomOf(root, folders) {
   const read = (path) => JSON.parse(readFileSync(join(root, path), 'utf8'));
@@ -41,6 +51,9 @@ export function sbomOf(root, folders) {
     version: 1,
     metadata: { component: { ...componentOf(read('package.json')), type: 'application' } },
     // One version of a package can be installed in several places.
-    components: [...new Map(components.map((component) => [component.purl, component])).values()],
+    components: [
+      ...new Map(components.map((component) => [component.purl, component])).values(),
+      ...buildahComponents(root),
+    ],
   };
 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -24,6 +24,15 @@ describe('the arm64 release', function () {
   let folder: string;
   beforeEach(async () => void (folder = await mkdtemp(join(tmpdir(), 'skein-arm64-'))));
   afterEach(() => rm(folder, { recursive: true, force: true }));
+
+  it('Buildah runs with no other libraries than its own', async () => {
+    await mkdir(join(folder, 'buildah'));
+    await must('tar', ['-xzf', join(release, 'bundle/native/buildah/arm64.tar.gz'), '-C', join(folder, 'buildah')]);
+    assert.match(
+      await must(QEMU, ['-L', folder, join(folder, 'buildah/bin/buildah'), '--version']),
+      /^buildah version/,
+    );
+  });
 
   it('pause waits, and exits with 0 on SIGTERM', async () => {
     const child = spawn(QEMU, [native('pause')], { stdio: 'inherit' });

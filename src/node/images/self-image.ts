@@ -50,7 +50,8 @@ export function filesOutsideNode(defines: readonly string[], exists: (path: stri
 }
 
 async function layerOf(shared: readonly string[]): Promise<TarEntry[]> {
-  const bundled = [...(await readdir(BUNDLE, { recursive: true })), '../package.json'];
+  const all = await readdir(BUNDLE, { recursive: true });
+  const bundled = [...all.filter((path) => !path.startsWith('native/buildah/')), '../package.json'];
   const sources = new Map([
     [SELF_NODE, process.execPath],
     ...shared.map((path) => [join(path), path] as const),

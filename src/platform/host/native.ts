@@ -29,6 +29,12 @@ export function nativeAddonPath(name: 'trim' | 'syscalls', architecture: string)
   return folder === undefined ? undefined : fileURLToPath(placeOf(`bin/${folder}/${name}.node`));
 }
 
+/** What scripts/fetch-buildah has made; undefined if it has not run before this program was built. */
+export function buildahArchivePath(architecture: string): string | undefined {
+  const path = fileURLToPath(placeOf(`buildah/${ARCHITECTURES.get(architecture)}.tar.gz`));
+  return existsSync(path) ? path : undefined;
+}
+
 const scripts = new Map<string, string>();
 
 /** The text of a script. */
