@@ -123,7 +123,7 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'GET /v2/*': ['pulls from the [registry](../apps/registry.md)', "`get` or `list` on the namespace's `images`"],
   'POST /v2/*': ['pushes to the registry', "`create` on the namespace's `images`"],
   'DELETE /v2/*': ['deletes a tag or an image', "`delete` on the namespace's `images`"],
-  'GET builds/*': ['whether a node has a Buildah that it can use', '`create` on `nodes/build`'],
+  'GET builds/*': ['whether a node can build', '`create` on `nodes/build`'],
   'POST builds/*': [
     '[builds an image](../apps/builds.md) on a node, and with `?repository=` pushes it as the caller',
     "`create` on `nodes/build` and on the pod's `pods/exec`",

@@ -11,6 +11,8 @@
 #   the files of /run/input, as an archive   built, and the image as `docker save` writes it
 set -eu
 exec 4<&- 5>&1 1>&2
+# Without this variable, Buildah would also read the settings that the machine has below /usr.
+export CONTAINERS_CONF=/etc/containers/containers.conf PATH="/buildah/bin:$PATH"
 
 receive() {
   while read -r size && [ "$size" != 0 ]; do dd bs="$size" count=1 iflag=fullblock status=none; done

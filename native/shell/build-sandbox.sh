@@ -1,17 +1,22 @@
 #!/bin/sh
-# build-sandbox.sh ROOT DISK BYTES FIRST_ID IDS SCRIPT [PATH]...
+# build-sandbox.sh ROOT DISK BYTES FIRST_ID IDS BUILDAH SCRIPT [PATH]...
 # The first process of a build's mount and PID namespaces. It makes a root file system on the empty directory ROOT, and runs SCRIPT there
 # as root of a user namespace, who is FIRST_ID on the machine. That root holds /build, which lies on the file system image DISK and has
-# BYTES free, and each PATH of the machine, read-only. A PATH that is a file cgroup.procs is joined instead.
+# BYTES free, and read-only the archive BUILDAH in /buildah and each PATH of the machine. A PATH that is a file cgroup.procs is joined instead.
 # Everything ends when descriptor 3 closes, so also with the agent. No mount is ever visible to the machine.
 set -eu
 [ $$ = 1 ] || exit 125
-root=$1 disk=$2 bytes=$3 first=$4 ids=$5 script=$6
-shift 6
+root=$1 disk=$2 bytes=$3 first=$4 ids=$5 buildah=$6 script=$7
+shift 7
 umask 022
 mount -t tmpfs -o mode=755,size=16m,nosuid,nodev build "$root"
 cd "$root"
-mkdir -p build dev/pts dev/shm etc proc run sys tmp var .disk .old
+mkdir -p build buildah dev/pts dev/shm etc proc run sys tmp var .disk .old
+
+# This comes before the cgroups, so that it takes none of the build's memory.
+mount -t tmpfs -o mode=755,size=128m,nosuid,nodev buildah buildah
+tar -xz --no-same-owner --warning=no-timestamp -C buildah <"$buildah"
+mount -o remount,bind,ro,nosuid,nodev buildah
 
 # A file that the build cannot reach takes the room beyond its limit. It is never written, so it takes none of the machine's.
 mount -o loop,discard,noatime "$disk" .disk

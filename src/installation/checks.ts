@@ -4,18 +4,14 @@ import { hostname, release, totalmem } from 'node:os';
 import { dirname } from 'node:path';
 import { existsSync } from 'node:fs';
 import type { Command } from '../platform/host/command.js';
-import {
-  isRecentBuildah,
-  LEAST_VERSIONS,
-  versionProblem,
-  type VersionedProgram,
-} from '../platform/host/program-versions.js';
-import { PROGRAM_GROUPS, type ProgramGroup } from '../platform/host/programs.js';
+import { LEAST_VERSIONS, versionProblem, type VersionedProgram } from '../platform/host/program-versions.js';
+import { buildahArchivePath } from '../platform/host/native.js';
+import { NO_OWN_BUILDAH, PROGRAM_GROUPS, type ProgramGroup } from '../platform/host/programs.js';
 import { kernelVersions } from '../platform/host/kernel-versions.js';
 import { kernelHasWireguard } from '../node/network/wireguard/device.js';
 import { DOCKER_SNAP_PROBLEM } from './docker-snap.js';
 import { iptablesProblem, modulesPackage } from './iptables-support.js';
-import { judgeKernel } from './kernel.js';
+import { isKernelAtLeast, judgeKernel } from './kernel.js';
 import { installCommand, onEnterpriseLinux, type Distribution } from './packages.js';
 import { wireguardProblem } from './wireguard-trial.js';
 
@@ -39,6 +35,7 @@ export interface MachineFacts extends Distribution {
   readonly missing: readonly string[];
   /** For each program that is installed but too old, a sentence that says so. */
   readonly outdated?: readonly string[];
+  readonly lacksBuildah?: boolean;
   /** Why an installed WireGuard cannot be set up. */
   readonly wireguardProblem?: string | undefined;
   /** Undefined for a witness, which runs no pods. */
@@ -162,10 +159,24 @@ function judgeForPods(facts: MachineFacts, engine: EngineFacts): Finding[] {
       })),
     ...(facts.outdated ?? []).map((text): Finding => ({ level: 'warning', text, remedy: NEWER_VERSION })),
     ...judgeWireguard(facts),
+    ...judgeBuilds(facts),
   ];
 }
 
 const NEWER_VERSION = "install a newer one, from your distribution's backports or from the program's makers";
+
+function judgeBuilds({ lacksBuildah, kernel }: MachineFacts): Finding[] {
+  const { text, remedy } = NO_OWN_BUILDAH;
+  if (lacksBuildah) return [{ level: 'warning', text: `${text}, so this machine cannot build images`, remedy }];
+  return isKernelAtLeast(kernel, 5, 11) ? [] : [OLD_KERNEL];
+}
+
+/** Some distributions have added the feature to older kernels. */
+const OLD_KERNEL: Finding = {
+  level: 'warning',
+  text: 'builds may fail here, because they need overlayfs in a user namespace',
+  remedy: 'if this machine is to build images, install Linux 5.11 or later',
+};
 
 function judgeWireguard({ wireguardProblem: problem }: MachineFacts): Finding[] {
   if (problem === undefined) return [];
@@ -225,12 +236,6 @@ export async function outdatedPrograms(command: Command): Promise<string[]> {
   return (await Promise.all(problems)).filter((problem) => problem !== undefined);
 }
 
-/** Debian 12 and Ubuntu 24.04 have one that is too old. A build names the way out there. */
-async function offersRecentBuildah(command: Command): Promise<boolean> {
-  const result = await command.run('env', ['LC_ALL=C', 'apt-cache', 'policy', 'buildah']).catch(() => undefined);
-  return isRecentBuildah(/Candidate: (?:\d+:)?(\d+\.\d+)/.exec(result?.stdout ?? '')?.[1] ?? '');
-}
-
 /** Some programs are needed only on some machines. */
 async function missingPrograms(
   command: Command,
@@ -240,14 +245,10 @@ async function missingPrograms(
 ): Promise<string[]> {
   const absent = CHECKED.flatMap(({ names }) => names).filter((name) => !inPath(name, path));
   const appArmor = await readFile('/sys/module/apparmor/parameters/enabled', 'utf8').catch(() => 'N');
-  const builds = !absent.includes('buildah') || (await offersRecentBuildah(command));
   const isNeeded: Readonly<Record<string, boolean>> = {
     haproxy: servesIngress,
     // The engine's package includes the client before Debian 13, so only an installed engine can lack it.
     docker: engine.package === 'docker.io' && inPath('dockerd', path),
-    buildah: builds,
-    'mkfs.ext4': builds,
-    pivot_root: builds,
     apparmor_parser: appArmor.startsWith('Y'),
     'wireguard-go': absent.includes('wireguard-go') && !(await kernelOffersWireguard(command)),
   };
@@ -296,6 +297,7 @@ export async function readMachine(
     freeDiskShare: disk.bavail / Math.max(1, disk.blocks),
     missing: engine ? await missingPrograms(command, path, engine, servesIngress) : [],
     outdated: engine ? await outdatedPrograms(command) : [],
+    lacksBuildah: buildahArchivePath(process.arch) === undefined,
     wireguardProblem: engine && isRoot ? await wireguardProblem(command) : undefined,
     engine,
     hasSystemd: existsSync('/run/systemd/system'),

@@ -1,10 +1,15 @@
-/** What the kernel's version costs the databases in a pool. Pure. */
+/** What the kernel's version costs a machine. Pure. */
 import { mayPauseOn } from '../volumes/pool/accounting-plan.js';
 
 /** `versions` is what `kernelVersions` returns. */
+export function isKernelAtLeast(versions: string, leastMajor: number, leastMinor: number): boolean {
+  const [, major = 0, minor = 0] = /^(\d+)\.(\d+)/.exec(versions) ?? [];
+  return Number(major) > leastMajor || (Number(major) === leastMajor && Number(minor) >= leastMinor);
+}
+
 export function judgeKernel(versions: string) {
-  const [release = '', major = 0, minor = 0] = /^(\d+)\.(\d+)\S*/.exec(versions) ?? [];
-  const limitsWrites = Number(major) > 6 || (Number(major) === 6 && Number(minor) >= 2);
+  const [release = ''] = /^\d+\.\d\S*/.exec(versions) ?? [];
+  const limitsWrites = isKernelAtLeast(versions, 6, 2);
   const costs = [
     ...(mayPauseOn(versions) ? [] : ['claims get points only before updates']),
     ...(limitsWrites ? [] : ["a large upload can hold up a database's commits"]),

@@ -20,14 +20,14 @@ COPY --link --chmod=755 text /
 
 describe('a build on a node', function () {
   this.timeout(BUILD_PATIENCE_MS);
-  const { buildah, work, node, skein, project, builds } = useBuilds();
+  const { fault, work, node, skein, project, builds } = useBuilds();
 
   it("deploys a current Dockerfile for a project's user who has no Docker, and uses the cache the next time", async () => {
     await mkdir(work, { recursive: true });
     const kubeconfig = join(work, 'ada.yaml');
     const granted = await skein(['access', 'grant', 'ada', '-p', 'shop', '--build', node(), '-o', kubeconfig]);
     assert.equal(granted.code, 0, granted.output);
-    assert.doesNotMatch(granted.output, /Buildah/);
+    assert.doesNotMatch(granted.output, /Warning/);
     async function deploy(text: string): Promise<string[]> {
       const secrets = { build: { secrets: ['token'] }, top: { secrets: { token: { environment: 'TOKEN' } } } };
       const file = await project(DOCKERFILE, { ...secrets, files: { text } });
@@ -52,8 +52,9 @@ describe('a build on a node', function () {
       (await skein(['build', ...(await project(`FROM ${BASE}`)), '--build-memory', '256Mi', ...flags], { kubeconfig }))
         .output;
     assert.match(await build('--build-disk', '9000Gi'), /--build-disk may be at most 10/);
-    await buildah.install('too old');
-    assert.match(await build(), /cannot use Buildah.*has to install Buildah 1\.39/);
+    await fault.begin();
+    // Another limit needs a new cache.
+    assert.match(await build('--build-disk', '1Gi'), /h1 cannot build: .*the disk is read-only/);
     const warned = await skein([
       'access',
       'grant',
@@ -65,7 +66,7 @@ describe('a build on a node', function () {
       '-o',
       join(work, 'bob.yaml'),
     ]);
-    assert.match(warned.output, /cannot build with Buildah: its version is 1\.28/);
+    assert.match(warned.output, /Warning: h1 cannot build: .*the disk is read-only/);
   });
 
   it("builds another service's image first if that is a context, with the arguments of the command line", async () => {

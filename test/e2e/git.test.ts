@@ -1,18 +1,19 @@
 /** The shortest path from a push to a running service. The failures and previews are in `release/git.test.ts`. */
 import assert from 'node:assert/strict';
-import { useBuildah } from './harness/builds.js';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { useBuildFault } from './harness/builds.js';
 import { useCluster } from './harness/cluster.js';
 import { composeFile, IMAGE, PASSWORD, PATIENCE_MS, useGit, WEB } from './harness/git.js';
 
 describe('skein git', function () {
   this.timeout(2 * PATIENCE_MS);
-  const buildah = useBuildah('git');
-  const env = { ...buildah.env, SKEIN_INGRESS_HTTP_PORT: '8000' };
+  const fault = useBuildFault('git');
+  const env = { ...fault.env, SKEIN_INGRESS_HTTP_PORT: '8000' };
   const cluster = useCluster(1, { runtime: 'docker', env, problems: [] });
   const { server, git, skein, ends, serves } = useGit(cluster);
 
   it('builds and deploys a repository, follows a push, and leaves the project running when it is removed', async () => {
-    await buildah.install('current');
     const clone = await server.create('shop');
     const routed = { ports: ['8080:80'], 'x-skein': { host: 'shop.example.com', tls: false } };
     const first = await clone.push({
@@ -28,10 +29,11 @@ describe('skein git', function () {
     await serves(':8080', 'ONE');
     assert.deepEqual((await ends('shop', first, 'Deployed')).urls, ['http://shop.example.com:8000/']);
     await serves(':8000', 'ONE', '-H', 'Host: shop.example.com');
-    await buildah.install('too old');
-    const refused = await ends('shop', await clone.push({ text: 'classic' }), 'Failed');
-    assert.match(refused.message ?? '', /has to install Buildah/);
-    await buildah.install('current');
+    await fault.begin();
+    await rm(join(cluster.agent(1).dataDir, 'builds'), { recursive: true });
+    const refused = await ends('shop', await clone.push({ text: 'unbuilt' }), 'Failed');
+    assert.match(refused.message ?? '', /cannot build: .*the disk is read-only/);
+    await fault.end();
     await ends('shop', await clone.push({ text: 'two' }), 'Deployed');
     assert.match(await git(['logs', 'shop']), /STEP 3\/3/);
     assert.match(await git(['ls']), /^shop +shop +main +\w{8} +Deployed +\w+ +Change text$/m);

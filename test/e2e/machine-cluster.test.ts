@@ -101,6 +101,13 @@ describe('a cluster on one machine', function () {
     });
   });
 
+  it('builds an image on a node', async () => {
+    const services = { app: { build: { dockerfile_inline: 'FROM busybox:skein\nRUN echo built-$$((6 * 7))' } } };
+    await writeFile(`${folder}/compose.yaml`, JSON.stringify({ name: 'shop', services }));
+    const flags = ['-f', `${folder}/compose.yaml`, '--build-on', 'ci-worker', '--build-memory', '256Mi'];
+    assert.match(await type(['sh', '-c', '"$@" 2>&1', 'sh', ...commandLine(MAIN, 'build', ...flags)]), /^built-42$/m);
+  });
+
   it('leaves nothing when it is deleted', async () => {
     await skein('cluster delete --name ci');
     assert.equal(await kept(), atFirst);

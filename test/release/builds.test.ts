@@ -1,7 +1,7 @@
-/** Builds on a real node. `SKEIN_E2E_RUNTIME` and `SKEIN_TEST_BUILDAH` choose other programs. */
+/** Builds on a real node. `SKEIN_E2E_RUNTIME` chooses another runtime. */
 import { BASE, BUILD_PATIENCE_MS, useBuilds } from '../e2e/harness/builds.js';
 import { openRegistry } from '../e2e/harness/registry.js';
-import { classicBuilder } from './builds/classic.js';
+import { baseImages } from './builds/base-images.js';
 import { confinement } from './builds/confinement.js';
 import { dockerfileReference } from './builds/reference.js';
 import { cacheAndOptions } from './builds/cache-and-options.js';
@@ -12,14 +12,14 @@ describe('builds', function () {
   describe('the Dockerfile reference', () => dockerfileReference(lab));
   describe('the cache, and the options of a Compose file', () => cacheAndOptions(lab));
   describe('limits and confinement', () => confinement(lab));
-  if (lab.cluster.lab.runtime === 'docker') describe('on a node without Buildah', () => classicBuilder(lab));
+  if (lab.cluster.lab.runtime === 'docker') describe("the images of the node's engine", () => baseImages(lab));
 });
 
 describe('builds on a worker', function () {
   this.timeout(BUILD_PATIENCE_MS);
   const { cluster, builds } = useBuilds({ onWorker: true });
 
-  it("use Buildah, with the project's pull secret", async () => {
+  it("use the project's pull secret", async () => {
     const registry = await openRegistry(cluster.lab, 2, { 'team/base': 'ada:right' });
     try {
       await builds(`FROM ${BASE}\nRUN <<END\ntrue\nEND\n`);

@@ -1,5 +1,4 @@
 /** `skein git` on real hosts, with real `git`, OpenSSH and HTTPS. All but the last part run with `SKEIN_GIT_HOSTS=1` too. */
-import { useBuildah } from '../e2e/harness/builds.js';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { PATIENCE_MS } from '../e2e/harness/git.js';
 import { deployments } from './git/deployments.js';
@@ -10,9 +9,7 @@ import { runnerLoss } from './git/runner-loss.js';
 
 describe('deployments from Git', function () {
   this.timeout(3 * PATIENCE_MS);
-  const buildah = useBuildah('git');
-  const cluster = useCluster(Number(process.env['SKEIN_GIT_HOSTS'] ?? 3), { env: buildah.env });
-  before(() => buildah.install('current'));
+  const cluster = useCluster(Number(process.env['SKEIN_GIT_HOSTS'] ?? 3));
 
   const parts = {
     'of several projects': deployments,

@@ -18,13 +18,11 @@ export interface Instruction {
   /** What follows the flags, with continued lines joined. */
   readonly rest: string;
   readonly documents: readonly HereDocument[];
-  /** The indexes of its first line and of the line after it. Its here-documents follow from there. */
+  /** The index of its first line. */
   readonly start: number;
-  readonly end: number;
 }
 
 export interface Dockerfile {
-  readonly lines: readonly string[];
   readonly directives: ReadonlyMap<string, string>;
   readonly escape: string;
   readonly instructions: readonly Instruction[];
@@ -93,7 +91,6 @@ class Reader {
     while (this.skipBlanks()) {
       const start = this.next;
       const text = this.joinedLines();
-      const end = this.next;
       const words = wordsOf(text, this.escape);
       const isDeferred = words[0]?.word.toUpperCase() === 'ONBUILD';
       const [first, ...others] = words.slice(Number(isDeferred));
@@ -103,7 +100,7 @@ class Reader {
       const rest = text.slice(others[operand]?.at ?? text.length);
       const openings = WITH_DOCUMENTS.includes(keyword) && !rest.startsWith('["') ? openingsIn(rest) : [];
       const documents = openings.flatMap((word) => this.document(word) ?? []);
-      yield { keyword, isDeferred, flags, rest, documents, start, end };
+      yield { keyword, isDeferred, flags, rest, documents, start };
     }
   }
 
@@ -143,31 +140,15 @@ export function parseDockerfile(text: string): Dockerfile {
   const lines = text.replace(/^\uFEFF/, '').split(/\r?\n/);
   const directives = directivesIn(lines);
   const escape = directives.get('escape') === '`' ? '`' : '\\';
-  return { lines, directives, escape, instructions: [...new Reader(lines, escape).instructions()] };
+  return { directives, escape, instructions: [...new Reader(lines, escape).instructions()] };
 }
 
 export const nameOfFlag = (flag: string): string => flag.slice(2).split('=', 1)[0] ?? '';
 export const valueOfFlag = (flag: string): string => (flag.includes('=') ? flag.slice(flag.indexOf('=') + 1) : '');
 
 /** The line of an instruction, without its here-documents. */
-export const lineOf = ({ isDeferred, keyword, flags, rest }: Instruction): string =>
+const lineOf = ({ isDeferred, keyword, flags, rest }: Instruction): string =>
   [...(isDeferred ? ['ONBUILD'] : []), keyword, ...flags, rest].join(' ');
-
-/** The text with some instructions replaced, each with its here-documents. */
-export function rewritten(
-  { lines, instructions }: Dockerfile,
-  change: (one: Instruction) => string | undefined,
-): string {
-  const parts: string[] = [];
-  let next = 0;
-  for (const one of instructions) {
-    const text = change(one);
-    if (text === undefined) continue;
-    parts.push([...lines.slice(next, one.start), text].join('\n'));
-    next = one.documents.reduce((end, document) => end + document.lines.length + 1, one.end);
-  }
-  return [...parts, ...lines.slice(next)].join('\n');
-}
 
 /** An instruction as it is written, with its here-documents. */
 export const textOf = (one: Instruction): string =>

@@ -189,7 +189,7 @@ export const NODE_METHODS = {
     ownConnection: true,
   },
 
-  /** `problem` says why the node cannot use Buildah, and is absent if it can. */
+  /** `problem` says why the node cannot build, and is absent if it can. */
   'builds.check': {
     callers: 'peers',
     route: 'GET /skein/v1/builder',

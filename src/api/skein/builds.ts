@@ -31,14 +31,12 @@ export type BuildLimits = typeof DEFAULT_BUILD_LIMITS;
 
 /** What the peer that has authorized a build tells the node. */
 export interface BuildRights {
-  /** Docker's classic builder reads every image of the node, and fetches from the node's network. */
-  readonly mayUseClassic: boolean;
   /** Absent for a caller who chooses them. */
   readonly limits?: BuildLimits | undefined;
 }
 
 const limitsSchema = z.object({ memoryBytes: number, diskBytes: number, timeoutMs: number });
-const rightsSchema = z.object({ mayUseClassic: flag, limits: z.optional(limitsSchema) });
+const rightsSchema = z.object({ limits: z.optional(limitsSchema) });
 
 function parsed<T>(json: string | undefined, schema: z.ZodMiniType<T, T>): T | undefined {
   try {
@@ -53,7 +51,7 @@ export const buildLimitsIn = (json: string | undefined): BuildLimits =>
   parsed(json, limitsSchema) ?? DEFAULT_BUILD_LIMITS;
 
 export const buildRightsIn = (json: string | undefined): BuildRights =>
-  parsed(json, rightsSchema) ?? { mayUseClassic: false, limits: DEFAULT_BUILD_LIMITS };
+  parsed(json, rightsSchema) ?? { limits: DEFAULT_BUILD_LIMITS };
 
 /** Why a build with the `wanted` limits is refused, if it is. */
 export function excessOf(wanted: BuildLimits, { limits }: BuildRights): string | undefined {
@@ -113,10 +111,4 @@ export interface Pushed {
   readonly blobs: number;
   readonly sentBlobs: number;
   readonly sentBytes: number;
-}
-
-/** The first of the options that only Buildah carries out, by its name in a Compose file. */
-export function optionBeyondClassic({ secrets, contexts, hosts }: BuildOptions): string | undefined {
-  const options = { secrets, additional_contexts: contexts, extra_hosts: hosts };
-  return Object.entries(options).find(([, value]) => value?.length)?.[0];
 }

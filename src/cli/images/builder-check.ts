@@ -4,7 +4,6 @@ import { NODES } from '../../api/resource.js';
 import { BUILDS_PREFIX } from '../../api/skein/builds.js';
 import type { HttpClient } from '../../client/http-client.js';
 import { unless } from '../../compose/deploy/project-client.js';
-import { LEAST_BUILDAH } from '../../platform/host/program-versions.js';
 import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
 import { printable } from '../printers/printable.js';
@@ -20,6 +19,6 @@ export async function checkBuilder(client: HttpClient, node: string, { stderr }:
   const answer = await client.connection
     .json<{ problem?: string }>({ path: BUILDS_PREFIX + encodeURIComponent(node) })
     .catch(unless((error) => error instanceof ApiError));
-  if (!answer) stderr.write(`Builds on ${node} need Buildah ${LEAST_BUILDAH} or later there.\n`);
-  else if (answer.problem) stderr.write(`Warning: ${node} cannot build with Buildah: ${printable(answer.problem)}\n`);
+  if (!answer) stderr.write(`Warning: ${node} does not say whether it can build\n`);
+  else if (answer.problem) stderr.write(`Warning: ${node} cannot build: ${printable(answer.problem)}\n`);
 }

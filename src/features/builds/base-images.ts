@@ -32,10 +32,6 @@ export class BaseImages {
     return new BaseImages(deps, job, secrets);
   }
 
-  hasCredentials(reference: string): boolean {
-    return registryAuths(this.secrets, reference).length > 0;
-  }
-
   /** A build that is stopped does not wait for the pull, which others may share. */
   async get(reference: string): Promise<Image> {
     const { request, pod, signal, log } = this.job;

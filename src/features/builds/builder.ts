@@ -1,7 +1,6 @@
 /**
  * Runs one build at a time on this node (ADR 82). It gets the network, the limits and the pull secrets of a pod that
  * the caller has started here, so that NetworkPolicies and quotas apply, and the end of that pod ends the build.
- * Buildah builds where it can, and otherwise Docker's classic builder, but only for an administrator.
  */
 import { PassThrough, Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -16,21 +15,16 @@ import {
   MAX_BUILD_MS,
   type BuildMessage,
   type BuildRequest,
-  type BuildRights,
 } from '../../api/skein/builds.js';
 import { bytesText } from '../../base/bytes-text.js';
 import { LeadingLines } from '../../base/leading-lines.js';
 import { errorText } from '../../base/log.js';
 import { NodeCallError, type NodeHandlers } from '../../client/node-calls/calls.js';
 import { memoryCgroupOf, wasOomKilled, type MemoryCgroup } from '../../node/runtime/oom.js';
-import { launchedCommand } from '../../platform/host/launcher.js';
-import { LEAST_BUILDAH } from '../../platform/host/program-versions.js';
-import { startBuildah } from './buildah/buildah.js';
-import { findPrograms } from './buildah/programs.js';
-import { ClassicBuilder } from './classic.js';
+import { machineFault, startBuildah, type BuildahBuilder } from './buildah/buildah.js';
 import { readDockerfile } from './context.js';
 import { cgroupFilesOf, memoryLimitOf } from './holder.js';
-import { WATCH_MS, type BuildDeps, type Builder, type Job } from './job.js';
+import { WATCH_MS, type BuildDeps, type Job } from './job.js';
 
 const HEARTBEAT_MS = 15_000;
 export const MAX_OUTPUT_CHARACTERS = 16 * 2 ** 20;
@@ -41,8 +35,6 @@ interface Settings {
   readonly nodeName: string;
   /** For Buildah's caches. */
   readonly directory: string;
-  /** Undefined on other runtimes. */
-  readonly dockerHost: string | undefined;
 }
 
 interface Place extends Pick<Job, 'pod' | 'holder'> {
@@ -56,14 +48,13 @@ class Build {
   readonly received = Promise.withResolvers<void>();
   private readonly stopped = new AbortController();
   private readonly job: Job;
-  private builder: Builder | undefined;
+  private builder: BuildahBuilder | undefined;
   private printed = 0;
 
   constructor(
     private readonly deps: BuildDeps,
     private readonly settings: Settings,
     private readonly place: Place,
-    private readonly rights: BuildRights,
     input: Pick<Job, 'request' | 'dockerfile' | 'context'>,
   ) {
     const { signal } = this.stopped;
@@ -104,7 +95,7 @@ class Build {
     this.watchPod().catch((error: unknown) => this.stop(errorText(error)));
     this.say(FIRST_BUILD_MESSAGE);
     try {
-      this.builder = await this.chooseBuilder();
+      this.builder = await this.start();
       const archive = await this.builder.build();
       silence();
       this.say({ isBuilt: true });
@@ -127,14 +118,11 @@ class Build {
     if (this.answer.writable) this.answer.write(`${JSON.stringify(message)}\n`);
   }
 
-  private async chooseBuilder(): Promise<Builder> {
-    const { nodeName, directory, dockerHost } = this.settings;
-    const buildah = await startBuildah(this.deps, this.job, directory);
-    if (typeof buildah !== 'string') return buildah;
-    const lack = `${nodeName} cannot use Buildah: ${buildah}`;
-    if (dockerHost === undefined || !this.rights.mayUseClassic)
-      throw new Error(`${lack}. An administrator has to install Buildah ${LEAST_BUILDAH} or later there`);
-    return new ClassicBuilder(this.deps, this.job, { host: dockerHost, lack });
+  private async start(): Promise<BuildahBuilder> {
+    const { nodeName, directory } = this.settings;
+    const builder = await startBuildah(this.deps, this.job, directory);
+    if (typeof builder === 'string') throw new Error(`${nodeName} cannot build: ${builder}`);
+    return builder;
   }
 
   private async watchPod(): Promise<void> {
@@ -179,8 +167,8 @@ export function buildHandlers(deps: BuildDeps, settings: Settings): NodeHandlers
   let current: { readonly build: Build; readonly done: Promise<unknown> } | undefined;
   return {
     async 'builds.check'() {
-      const programs = await findPrograms(launchedCommand);
-      return typeof programs === 'string' ? { problem: programs } : {};
+      const problem = await machineFault(deps, settings.directory);
+      return problem === undefined ? {} : { problem };
     },
     async 'builds.run'({ namespace, pod, rights: json }, { data, signal }) {
       const body = new LeadingLines(data, MAX_BUILD_LINE_BYTES);
@@ -190,11 +178,10 @@ export function buildHandlers(deps: BuildDeps, settings: Settings): NodeHandlers
       if (current?.build.hasEnded) await current.done;
       const place = await placeOf(deps, namespace, pod);
       signal.throwIfAborted();
-      const rights = buildRightsIn(json);
-      const excess = excessOf({ ...request, memoryBytes: place.memoryBytes }, rights);
+      const excess = excessOf({ ...request, memoryBytes: place.memoryBytes }, buildRightsIn(json));
       if (excess) throw new NodeCallError(400, excess);
       if (current) throw new NodeCallError(429, 'another build is running');
-      const build = new Build(deps, settings, place, rights, {
+      const build = new Build(deps, settings, place, {
         request,
         dockerfile,
         context: Readable.from(body.rest()),

@@ -1,8 +1,6 @@
 /** Takes the Dockerfile from the start of a build's context. The agent reads no other part of that archive. */
-import { buffer } from 'node:stream/consumers';
 import { DOCKERFILE, MAX_DOCKERFILE_BYTES } from '../../api/skein/builds.js';
 import type { LeadingLines } from '../../base/leading-lines.js';
-import { tarOf } from '../../base/tar.js';
 import { NodeCallError } from '../../client/node-calls/calls.js';
 
 export const BLOCK_BYTES = 512;
@@ -20,10 +18,4 @@ export async function readDockerfile(body: LeadingLines): Promise<string> {
   if (header?.name !== DOCKERFILE) throw new NodeCallError(400, 'the context does not start with the Dockerfile');
   if (header.bytes > MAX_DOCKERFILE_BYTES) throw new NodeCallError(400, 'the Dockerfile is larger than 1 MiB');
   return (await body.bytes(header.paddedBytes)).toString('utf8', 0, header.bytes);
-}
-
-/** Two archives can be joined once the first has lost the two blocks that end it. */
-export async function* withDockerfile(text: string, rest: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  yield (await buffer(tarOf([{ name: DOCKERFILE, content: Buffer.from(text) }]))).subarray(0, -2 * BLOCK_BYTES);
-  yield* rest;
 }

@@ -1,7 +1,4 @@
-/**
- * The disk that a build may take. Docker has no quota for it on most file systems, so the free space is watched, and
- * what others write meanwhile counts too. Buildah has a quota, and only the node's reserve is watched.
- */
+/** The disk that a build must leave to its node. Its own limit is the size of its cache. */
 import type { StatsFs } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import { bytesText } from '../../base/bytes-text.js';
@@ -19,24 +16,17 @@ export const reserveOf = ({ blocks, bsize }: Room): number => Math.min(RESERVE.s
 export const tookTooMuch = (limitBytes: number): string => `it took more than ${bytesText(limitBytes)} of disk`;
 
 /** Why the build must stop, if it must. Pure. */
-export function diskRefusal(before: Room, now: Room, limitBytes: number): string | undefined {
+export function diskRefusal(now: Room): string | undefined {
   if (now.bavail * now.bsize < reserveOf(now)) return `the node's disk has less than ${bytesText(reserveOf(now))} free`;
-  if (now.ffree < RESERVE.inodes * now.files) return "the node's disk is nearly out of inodes";
-  return (before.bavail - now.bavail) * now.bsize > limitBytes ? tookTooMuch(limitBytes) : undefined;
+  return now.ffree < RESERVE.inodes * now.files ? "the node's disk is nearly out of inodes" : undefined;
 }
 
 /** Stops the job when the disk with `path` runs short although `makeRoom` has run. */
-export function watchDisk(
-  clock: Clock,
-  { signal, stop }: Job,
-  path: string,
-  limitBytes: number,
-  makeRoom?: () => Promise<unknown>,
-): void {
+export function watchDisk(clock: Clock, { signal, stop }: Job, path: string, makeRoom: () => Promise<unknown>): void {
   async function watch(): Promise<string> {
-    for (const before = await statfs(path); ; await clock.sleep(WATCH_MS, signal)) {
-      await makeRoom?.();
-      const refusal = diskRefusal(before, await statfs(path), limitBytes);
+    for (; ; await clock.sleep(WATCH_MS, signal)) {
+      await makeRoom();
+      const refusal = diskRefusal(await statfs(path));
       if (refusal) return refusal;
     }
   }

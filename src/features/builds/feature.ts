@@ -52,16 +52,16 @@ export function rightsOf(
   reader: Reader,
   { rest: node, user, isAllowed }: Pick<RouteCall, 'rest' | 'user' | 'isAllowed'>,
 ): BuildRights {
-  if (isAllowed(creating(NODES, '', node, 'proxy'))) return { mayUseClassic: true };
+  if (isAllowed(creating(NODES, '', node, 'proxy'))) return {};
   const userName = user?.name ?? '';
   const [namespace = '', name = ''] = userName.startsWith(ACCOUNT) ? userName.slice(ACCOUNT.length).split(':') : [];
   const home = reader.get({ group: '', resource: NAMESPACES.resource, namespace: '', name: namespace });
-  if (name === RUNNER && home?.metadata.labels?.[RUNNER_LABEL] !== undefined) return { mayUseClassic: false };
+  if (name === RUNNER && home?.metadata.labels?.[RUNNER_LABEL] !== undefined) return {};
   const grant =
     namespace === ACCESS_NAMESPACE
       ? reader.get({ group: '', resource: SERVICEACCOUNTS.resource, namespace, name })
       : undefined;
-  return { mayUseClassic: false, limits: buildLimitsIn(grant?.metadata.annotations?.[BUILD_LIMITS]) };
+  return { limits: buildLimitsIn(grant?.metadata.annotations?.[BUILD_LIMITS]) };
 }
 
 /** What a peer needs to push the images itself. */

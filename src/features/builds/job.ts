@@ -1,4 +1,4 @@
-/** What a builder is given, and what it has to do. */
+/** What a build is given. */
 import type { Readable } from 'node:stream';
 import type { Stored } from '../../api/object.js';
 import type { BuildRequest } from '../../api/skein/builds.js';
@@ -16,8 +16,8 @@ export interface BuildDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly client: Pick<Client, 'get' | 'list' | 'delete'>;
-  readonly runtime: Pick<Runtime, 'list' | 'saveImage' | 'imageDirectory'>;
-  readonly images: Pick<ImageManager, 'adopt' | 'ensure'>;
+  readonly runtime: Pick<Runtime, 'list' | 'saveImage'>;
+  readonly images: Pick<ImageManager, 'ensure'>;
   readonly kubelet: Pick<Kubelet, 'findByUid'>;
 }
 
@@ -35,11 +35,4 @@ export interface Job {
   readonly signal: AbortSignal;
   readonly stop: (reason: string) => void;
   readonly log: (text: string) => void;
-}
-
-export interface Builder {
-  /** Resolves with the image, as `docker save` writes it. */
-  build(): Promise<Readable>;
-  /** Is called once the job's signal has aborted. Resolves when nothing of the build runs any more. */
-  close(): Promise<void>;
 }

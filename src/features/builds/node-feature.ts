@@ -7,17 +7,13 @@ import type { CreateNodeFeature } from '../node-feature.js';
 export const buildCacheDirectory = (dataDir: string): string => join(dataDir, 'builds');
 
 export const createNodeBuilds =
-  ({ runtime, dockerHost }: { readonly runtime: string; readonly dockerHost: string }): CreateNodeFeature =>
+  ({ runtime }: { readonly runtime: string }): CreateNodeFeature =>
   (deps, { nodeName, dataDir }) => ({
     attach: ({ images, kubelet }) => ({
       handlers: lazyHandlers('builds', async () => {
         if (!['docker', 'containerd', 'cri'].includes(runtime))
           throw new NodeCallError(400, `a build needs the runtime docker, containerd or cri, not ${runtime}`);
-        const settings = {
-          nodeName,
-          directory: buildCacheDirectory(dataDir),
-          dockerHost: runtime === 'docker' ? dockerHost : undefined,
-        };
+        const settings = { nodeName, directory: buildCacheDirectory(dataDir) };
         return (await import('./builder.js')).buildHandlers({ ...deps, images, kubelet }, settings);
       }),
     }),

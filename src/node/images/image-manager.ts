@@ -174,11 +174,6 @@ export class ImageManager {
     return own === undefined ? image.id : normalizeReference(own);
   }
 
-  /** Lets the collector remove an image that this node can make again. */
-  async adopt(id: string): Promise<void> {
-    await this.deps.managed?.add(id, 'registry');
-  }
-
   /** Whose credentials let a pod use the image that is here by that reference. */
   async allowed(id: string, reference: string): Promise<Allowed> {
     return this.deps.managed?.pulls.allowed(id, reference);
@@ -227,7 +222,8 @@ export class ImageManager {
     if (!(await runtime.imageStatus(reference))) await runtime.loadImage(await selfArchive(reference));
     const image = await runtime.imageStatus(reference);
     if (!image) throw new RuntimeError('ERR_IMAGE_MISSING', `the runtime has not loaded ${reference}`);
-    await this.adopt(image.id);
+    // This lets the collector remove it.
+    await this.deps.managed?.add(image.id, 'registry');
     return image;
   }
 

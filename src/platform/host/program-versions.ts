@@ -21,9 +21,3 @@ export function versionProblem(program: VersionedProgram, output: string): strin
   if ((differences.find((difference) => difference !== 0) ?? 0) >= 0) return undefined;
   return `${program} ${found} is too old: ${needs} need ${least} or later`;
 }
-
-/** That of Debian 13. An older one is no problem of the machine, because a node without it builds with Docker. */
-export const LEAST_BUILDAH = '1.39';
-
-export const isRecentBuildah = (version: string): boolean =>
-  /^\d/.test(version) && version.localeCompare(LEAST_BUILDAH, 'en', { numeric: true }) >= 0;

@@ -26,7 +26,13 @@ export interface ProgramGroup {
 const NO_NETWORK = 'pods have no network';
 const NO_VOLUMES = 'volumes, backups and builds fail';
 const NO_WIREGUARD = 'pod traffic cannot be encrypted, and none passes between this machine and others';
-const NO_BUILDAH = 'Buildah cannot build on this machine';
+const NO_BUILDS = 'this machine cannot build images';
+
+/** npm downloads nothing when it builds skein from Git, so such a build lacks the one program that a release brings. */
+export const NO_OWN_BUILDAH = {
+  text: 'this build of skein has no Buildah',
+  remedy: 'install a release, or run scripts/fetch-buildah in the checkout and build skein again',
+};
 
 export const PROGRAM_GROUPS = [
   {
@@ -45,6 +51,7 @@ export const PROGRAM_GROUPS = [
       'chown',
       'chroot',
       'cp',
+      'dd',
       'dirname',
       'du',
       'env',
@@ -78,7 +85,8 @@ export const PROGRAM_GROUPS = [
   { names: ['find'], packages: ['findutils'], need: 'base', without: NO_VOLUMES },
   { names: ['grep'], packages: ['grep'], need: 'base', without: NO_VOLUMES },
   { names: ['tar'], packages: ['tar'], need: 'base', without: 'upgrades and backups fail' },
-  { names: ['ldd'], packages: ['libc-bin'], need: 'base', without: NO_BUILDAH },
+  { names: ['gzip'], packages: ['gzip'], need: 'base', without: 'upgrades and builds fail' },
+  { names: ['ldd'], packages: ['libc-bin'], need: 'base', without: NO_BUILDS },
   {
     names: ['nft'],
     packages: ['nftables'],
@@ -125,14 +133,8 @@ export const PROGRAM_GROUPS = [
   },
   { names: ['restic'], packages: ['restic'], need: 'useful', without: 'there can be no scheduled backups' },
   { names: ['ssh'], packages: ['openssh-client'], need: 'useful', without: 'backups cannot go to an SFTP server' },
-  {
-    names: ['buildah'],
-    packages: ['buildah'],
-    need: 'useful',
-    without: 'this machine cannot build current Dockerfiles for the cluster',
-  },
-  { names: ['mkfs.ext4'], packages: ['e2fsprogs'], need: 'useful', without: NO_BUILDAH },
-  { names: ['pivot_root'], packages: ['util-linux-extra'], need: 'useful', without: NO_BUILDAH },
+  { names: ['mkfs.ext4'], packages: ['e2fsprogs'], need: 'useful', without: NO_BUILDS },
+  { names: ['pivot_root'], packages: ['util-linux-extra'], need: 'useful', without: NO_BUILDS },
   { names: ['wg'], packages: ['wireguard-tools'], need: 'protecting', without: NO_WIREGUARD },
   {
     names: ['wireguard-go'],

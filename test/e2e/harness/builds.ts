@@ -1,42 +1,28 @@
 /** Builds on a host of a lab, asked for by a client that has no Docker. */
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
 import { chmod, mkdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import type { Json } from './api.js';
 import { useCluster } from './cluster.js';
 import { run } from './command.js';
-import { findProgram } from './find-program.js';
 import { until } from './git.js';
 import { commandLine, MAIN } from './program.js';
 
 export const BASE = 'busybox:1.36';
 export const BUILD_PATIENCE_MS = 240_000;
-const FETCHED = fileURLToPath(new URL('../../../dist/buildah/bin/buildah', import.meta.url));
 
-/** `SKEIN_TEST_BUILDAH` names another release. */
-function buildahProgram(): string {
-  const path = process.env['SKEIN_TEST_BUILDAH'] ?? (existsSync(FETCHED) ? FETCHED : findProgram('buildah'));
-  assert.ok(path, 'there is no Buildah: run scripts/setup --hosts');
-  return path;
-}
-
-/** A directory for the front of the agents' PATH, whose `buildah` can be changed while they run. */
-export function useBuildah(name: string) {
-  const directory = join(tmpdir(), `skein-buildah-${name}-${process.pid}`);
-  async function install(which: 'current' | 'too old' | 'broken'): Promise<void> {
-    const path = join(directory, 'buildah');
+/** A directory for the front of the agents' PATH, with which they can be kept from making a cache for a build. */
+export function useBuildFault(name: string) {
+  const directory = join(tmpdir(), `skein-build-fault-${name}-${process.pid}`);
+  async function begin(): Promise<void> {
     await mkdir(directory, { recursive: true });
-    await rm(path, { force: true });
-    if (which === 'current') return symlink(buildahProgram(), path);
-    const version = which === 'broken' ? '1.43.0' : '1.28.2';
-    const script = `[ "$1" = --version ] && exec echo 'buildah version ${version}'; echo 'Error: no overlay' >&2; exit 1`;
-    await writeFile(path, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+    const script = `#!/bin/sh\necho 'the disk is read-only' >&2; exit 1\n`;
+    await writeFile(join(directory, 'mkfs.ext4'), script, { mode: 0o755 });
   }
-  after(() => rm(directory, { recursive: true, force: true }));
-  return { install, env: { PATH: `${directory}:${process.env['PATH']}` } };
+  const end = () => rm(directory, { recursive: true, force: true });
+  afterEach(end);
+  return { begin, end, env: { PATH: `${directory}:${process.env['PATH']}` } };
 }
 
 export type Contents = Readonly<Record<string, string | Buffer | { link: string }>>;
@@ -52,8 +38,8 @@ export interface BuildCase {
 }
 
 export function useBuilds({ onWorker = false } = {}) {
-  const buildah = useBuildah('builds');
-  const cluster = useCluster(onWorker ? 2 : 1, { agents: !onWorker, env: buildah.env, problems: [] });
+  const fault = useBuildFault('builds');
+  const cluster = useCluster(onWorker ? 2 : 1, { agents: !onWorker, env: fault.env, problems: [] });
   before(async () => {
     if (!onWorker) return;
     await cluster.agent(1).start();
@@ -63,7 +49,6 @@ export function useBuilds({ onWorker = false } = {}) {
   });
   const work = join(tmpdir(), `skein-builds-${process.pid}`);
   const node = () => cluster.agent(onWorker ? 2 : 1).name;
-  beforeEach(() => buildah.install('current'));
   after(() => rm(work, { recursive: true, force: true }));
 
   async function skein(
@@ -106,7 +91,7 @@ export function useBuilds({ onWorker = false } = {}) {
 
   return {
     cluster,
-    buildah,
+    fault,
     work,
     node,
     skein,

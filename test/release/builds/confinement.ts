@@ -110,7 +110,7 @@ export function confinement({ cluster, attempt, builds, fails, node, project, sk
     server.close();
   });
 
-  it('does not fall back on the classic builder for a request that spoils the sandbox', async () => {
+  it('does not blame the machine for a request that spoils the sandbox', async () => {
     const pod = holderOf('shop', { node: node(), memoryBytes: 2 ** 28, diskBytes: 1, timeoutMs: 60_000 });
     await cluster.kubectlMust(1, ['create', '-f', '-'], { input: JSON.stringify(pod) });
     const name = `pod/${pod.metadata.name}`;
@@ -121,7 +121,7 @@ export function confinement({ cluster, attempt, builds, fails, node, project, sk
     const path = `${BUILDS_PREFIX}${node()}?namespace=shop&pod=${pod.metadata.name}`;
     const answer = await cluster.kubectlMust(1, ['create', '--raw', path, '-f', '-'], { input });
     assert.match(answer, /"error":"it took more than/);
-    assert.doesNotMatch(answer, /classic/);
+    assert.doesNotMatch(answer, /cannot build/);
     await cluster.kubectlMust(1, ['delete', '-n', 'shop', name]);
   });
 

@@ -69,6 +69,9 @@ export const CASES: Readonly<Record<string, readonly [string, BuildCase?]>> = {
   'COPY --chmod with a variable': [
     `${FROM}ARG MODE=440\nCOPY --chmod=$MODE a /a\n${prints({ 'stat -c %a /a': '440' })}`,
   ],
+  'COPY --parents': [
+    `${FROM}COPY --parents d/*/*.txt /p/\nCOPY --parents d/./y/two.txt /q/\n${prints({ 'cat /p/d/x/one.txt /q/y/two.txt': '12' })}`,
+  ],
   'COPY --exclude': [
     `FROM scratch AS s\nCOPY d /in\n${FROM}COPY --exclude=*/*.md d /1\nCOPY --exclude=d/y/*.md . /2\nCOPY --from=s --exclude=**/*.md /in/ /3\n` +
       prints({ 'echo $(ls /1/y) $(ls /2/d/y) $(ls /3/y)': 'two.txt two.txt two.txt' }),
@@ -152,19 +155,11 @@ const REFUSED: Readonly<Record<string, readonly [string, RegExp, BuildCase?]>> =
   ],
 };
 
-export function dockerfileReference({ cluster, attempt, builds, fails, image }: BuildLab): void {
+export function dockerfileReference({ cluster, builds, fails, image }: BuildLab): void {
   for (const [name, [dockerfile, one]] of Object.entries(CASES))
     it(`builds ${name}`, () => builds(dockerfile, { ...one, files: { ...TREE, ...one?.files } }));
   for (const [name, [dockerfile, message, one]] of Object.entries(REFUSED))
     it(`refuses ${name} by name`, () => fails(dockerfile, message, one));
-
-  it('builds COPY --parents, or refuses it by name where Buildah lacks it', async () => {
-    const { code, output } = await attempt(
-      `${FROM}COPY --parents d/*/*.txt /p/\nCOPY --parents d/./y/two.txt /q/\n${prints({ 'cat /p/d/x/one.txt /q/y/two.txt': '12' })}`,
-      { files: TREE },
-    );
-    if (code !== 0) assert.match(output, /the build failed: .*COPY --parents is not supported/);
-  });
 
   it('records the instructions that configure a container', async () => {
     await builds(

@@ -233,9 +233,7 @@ const builds = (world: FeatureWorld): Scenario => ({
   async act() {
     const { clock } = world.cluster.workers[0]?.life ?? {};
     assert.ok(clock);
-    const { handlers = {} } = createNodeBuilds({ runtime: 'fake', dockerHost: '' })({} as never, {} as never).attach(
-      {} as never,
-    );
+    const { handlers = {} } = createNodeBuilds({ runtime: 'fake' })({} as never, {} as never).attach({} as never);
     const connect = () => ({ handlers, isOpen: () => true });
     const routes = buildRoutes(new SimNodeCalls({ clock, caller: {}, delayMs: () => 1, connect }), world.peer.replica);
     const route = routes.find(({ methods }) => methods.includes('POST'));

@@ -217,11 +217,10 @@ describe('the Git runner', () => {
     );
   });
 
-  it("has a build stopped at its limit, and before the node's pods would be evicted", () => {
+  it("has a build stopped before the node's pods would be evicted", () => {
     const room = (bavail: number, ffree = 50) => ({ bsize: 2 ** 30, blocks: 100, bavail, files: 100, ffree });
-    const refusal = (before: number, now: number, inodes?: number) =>
-      diskRefusal(room(before), room(now, inodes), 10 * 2 ** 30) ?? '';
-    assert.equal(refusal(50, 40), '');
-    assert.match([refusal(50, 39), refusal(5, 3), refusal(50, 50, 9)].join(), /took more.*less than.*inodes/);
+    const refusal = (now: number, inodes?: number) => diskRefusal(room(now, inodes)) ?? '';
+    assert.equal(refusal(4), '');
+    assert.match([refusal(3), refusal(50, 9)].join(), /less than.*inodes/);
   });
 });

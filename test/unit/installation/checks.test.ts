@@ -106,12 +106,20 @@ describe('what a machine lacks', () => {
 
   it("includes what Buildah's sandbox runs", () => {
     const found = problems({ ...bare, missing: ['mkfs.ext4', 'pivot_root'] }).filter(({ text }) =>
-      /Buildah/.test(text),
+      /cannot build/.test(text),
     );
     assert.deepEqual(
       found.flatMap(({ packages }) => packages),
       ['e2fsprogs', 'util-linux-extra'],
     );
+  });
+
+  it('says why a machine would not build', () => {
+    const about = (facts: Partial<MachineFacts>) =>
+      problems({ ...bare, ...facts }).flatMap(({ text, remedy }) => (/build/.test(text) ? `${text}: ${remedy}` : []));
+    assert.match(about({ lacksBuildah: true }).join(), /has no Buildah.*scripts\/fetch-buildah/);
+    assert.match(about({ kernel: '5.10.0-30-amd64' }).join(), /install Linux 5\.11/);
+    assert.deepEqual([about({ kernel: '5.11.0' }), about({ kernel: '6.1.0' })], [[], []]);
   });
 
   it('includes WireGuard, as a warning', () => {

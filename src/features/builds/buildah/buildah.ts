@@ -1,4 +1,5 @@
 /** Builds with Buildah, in a sandbox and on the cache of the pod's namespace. */
+import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { NAMESPACES } from '../../../api/resource.js';
 import { errorText } from '../../../base/log.js';
@@ -7,7 +8,7 @@ import { launchedCommand } from '../../../platform/host/launcher.js';
 import { BaseImages } from '../base-images.js';
 import { tookTooMuch, watchDisk } from '../disk-limit.js';
 import { cgroupFilesOf, resolvConfOf } from '../holder.js';
-import type { BuildDeps, Builder, Job } from '../job.js';
+import type { BuildDeps, Job } from '../job.js';
 import { Cache } from './caches.js';
 import { forBuildah } from './dockerfile.js';
 import { inputFiles, systemFiles } from './inputs.js';
@@ -30,7 +31,7 @@ export function failureIn(log: string): string {
   return text.length > 2 * half ? `${text.slice(0, half)} … ${text.slice(-half)}` : text;
 }
 
-class BuildahBuilder implements Builder {
+export class BuildahBuilder {
   private sandbox: Sandbox | undefined;
   private isReady = false;
   private isFull = false;
@@ -42,7 +43,7 @@ class BuildahBuilder implements Builder {
     private readonly cache: Cache,
   ) {}
 
-  /** Takes nothing of the context, so another builder can still have it. */
+  /** Takes nothing of the context, so it can be tried again with another cache. */
   async start(): Promise<void> {
     const { programs, cache } = this;
     const { holder, request, signal, log } = this.job;
@@ -60,11 +61,12 @@ class BuildahBuilder implements Builder {
     this.isReady = true;
   }
 
+  /** Resolves with the image, as `docker save` writes it. */
   async build(): Promise<Readable> {
     const { sandbox } = this;
     const { request, context, platform } = this.job;
     if (!sandbox) throw new Error('the builder has not started');
-    const prepared = forBuildah(this.job.dockerfile, request, platform, this.programs.version);
+    const prepared = forBuildah(this.job.dockerfile, request, platform);
     await this.converse(sandbox, () => sandbox.send(context.iterator({ destroyOnReturn: false })));
     const bases = await BaseImages.of(this.deps, this.job);
     const imageIds: string[] = [];
@@ -90,6 +92,7 @@ class BuildahBuilder implements Builder {
     return Readable.from(withoutLayers(sandbox.rest(), request.knownLayers ?? []));
   }
 
+  /** Is called once the job's signal has aborted. Resolves when nothing of the build runs any more. */
   async close(): Promise<void> {
     await this.sandbox?.end(this.deps.clock);
     await this.cache.close(this.isReady && !this.isFull);
@@ -114,9 +117,11 @@ async function handshake(sandbox: Sandbox, resolvConf: string): Promise<void> {
   await sandbox.expect('ready');
 }
 
-/** Why no sandbox starts on this machine, such as for lack of loop devices. Nothing of a caller's has a part in it. */
-async function machineFault({ clock }: BuildDeps, programs: Programs, directory: string): Promise<string | undefined> {
-  const cache = new Cache(directory, 'trial', TRIAL.diskBytes);
+async function trial({ clock }: BuildDeps, directory: string): Promise<string | undefined> {
+  const programs = await findPrograms(launchedCommand);
+  if (typeof programs === 'string') return programs;
+  // A build may be running beside it.
+  const cache = new Cache(join(directory, 'trial'), 'trial', TRIAL.diskBytes);
   let sandbox: Sandbox | undefined;
   const cancel = clock.timer(TRIAL.timeoutMs, () => sandbox?.stop());
   try {
@@ -127,7 +132,7 @@ async function machineFault({ clock }: BuildDeps, programs: Programs, directory:
     return undefined;
   } catch (error) {
     await sandbox?.end(clock);
-    return failureIn(sandbox?.tail ?? '') || errorText(error);
+    return `its sandbox does not start: ${failureIn(sandbox?.tail ?? '') || errorText(error)}`;
   } finally {
     cancel();
     await sandbox?.end(clock);
@@ -135,11 +140,15 @@ async function machineFault({ clock }: BuildDeps, programs: Programs, directory:
   }
 }
 
-/**
- * Resolves with the reason if this node cannot use Buildah. A failure that the caller may have caused is thrown
- * instead, or anyone could choose the classic builder, which confines less.
- */
-export async function startBuildah(deps: BuildDeps, job: Job, directory: string): Promise<Builder | string> {
+const trials = new Map<string, Promise<string | undefined>>();
+
+/** Why this machine cannot build, such as for lack of loop devices. Callers share one trial, which starts a sandbox. */
+export function machineFault(deps: BuildDeps, directory: string): Promise<string | undefined> {
+  return trials.getOrInsertComputed(directory, () => trial(deps, directory).finally(() => trials.delete(directory)));
+}
+
+/** Resolves with the reason if this node cannot build. A failure that the caller may have caused is thrown instead. */
+export async function startBuildah(deps: BuildDeps, job: Job, directory: string): Promise<BuildahBuilder | string> {
   const programs = await findPrograms(launchedCommand);
   if (typeof programs === 'string') return programs;
   // A worker may not get a namespace, but has them all in its mirror.
@@ -152,16 +161,16 @@ export async function startBuildah(deps: BuildDeps, job: Job, directory: string)
     try {
       isKept = await cache.open(launchedCommand, deps.clock.nowMs());
       await builder.start();
-      watchDisk(deps.clock, job, directory, Infinity, () => cache.makeRoom(deps.clock.nowMs()));
+      watchDisk(deps.clock, job, directory, () => cache.makeRoom(deps.clock.nowMs()));
       return builder;
     } catch (error) {
       await builder.close();
       job.signal.throwIfAborted();
       // The cache may have been the cause, and is gone now.
       if (isKept) continue;
-      const fault = await machineFault(deps, programs, directory);
+      const fault = await machineFault(deps, directory);
       if (fault === undefined) throw error;
-      return `its sandbox does not start: ${fault}`;
+      return fault;
     }
   }
 }

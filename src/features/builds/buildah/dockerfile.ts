@@ -11,9 +11,6 @@ const MAX_IMAGES = 100;
 const AS_WRITTEN: Names = { source: (name) => name, keyOf: () => undefined, copyOf: () => undefined };
 const COPY_PREFIX = 'skein-files-';
 const MAX_CHARACTERS = 4 * 2 ** 20;
-/** Before this release, a stage does not see the arguments of the stage that it starts from. */
-const INHERITS_SINCE = '1.43';
-const EXCLUDES_BELOW_SOURCE_SINCE = '1.44';
 
 /** The argument with the IDs of the images. */
 export const IMAGES_KEY = 'SKEIN_IMAGES';
@@ -50,11 +47,11 @@ function checkOrder({ all, needed }: Stages): void {
   }
 }
 
-/** The steps with this keyword in the stages that this one starts from. */
-function inheritedBy(all: readonly Stage[], stage: Stage, keyword: string): Instruction[] {
+/** The last `SHELL` in the stages that this one starts from. */
+function inheritedShell(all: readonly Stage[], stage: Stage): Instruction | undefined {
   const parent = parentOf(all, stage);
-  const own = parent?.steps.filter((one) => one.keyword === keyword && !one.isDeferred) ?? [];
-  return parent ? [...inheritedBy(all, parent, keyword), ...own] : [];
+  const own = parent?.steps.findLast((one) => one.keyword === 'SHELL' && !one.isDeferred);
+  return own ?? (parent && inheritedShell(all, parent));
 }
 
 /** Gives stages, images and contexts their names for Buildah, and notes those that are used. */
@@ -119,35 +116,33 @@ class Sources implements Names {
 
   private imageName(name: string, platform: string): string {
     if (name === 'scratch' || this.contexts.has(name)) return name;
-    const stored = storedName(name);
+    // Docker takes a bare ID for an image.
+    const reference = /^[\da-f]{64}$/.test(name) ? `sha256:${name}` : name;
+    const stored = storedName(reference);
     const { own, wanted } = this.platforms;
     // The node keeps images of its own platform only. Buildah pulls the others, and has no credentials.
     if (architectureOf(platform || wanted) !== architectureOf(own))
       return name.includes('/') ? name : `library/${name}`;
-    if (this.images.set(name, stored).size > MAX_IMAGES)
+    if (this.images.set(reference, stored).size > MAX_IMAGES)
       throw new DockerfileError(`it uses more than ${MAX_IMAGES} images`);
     return stored;
   }
 }
 
-function* linesOf(stages: Stages, sources: Sources, version: string): Generator<string> {
-  const isAtLeast = (least: string) => version.localeCompare(least, 'en', { numeric: true }) >= 0;
-  const [inherits, excludesBelowSource] = [isAtLeast(INHERITS_SINCE), isAtLeast(EXCLUDES_BELOW_SOURCE_SINCE)];
+function* linesOf(stages: Stages, sources: Sources): Generator<string> {
   for (const stage of stages.all) {
     yield sources.from(stage);
     if (!stages.needed.has(stage)) continue;
-    if (!inherits) yield* inheritedBy(stages.all, stage, 'ARG').map(textOf);
-    let shell = inheritedBy(stages.all, stage, 'SHELL').at(-1);
+    let shell = inheritedShell(stages.all, stage);
     for (const step of stage.steps) {
       if (step.keyword === 'SHELL' && !step.isDeferred) shell = step;
-      const { source, keyOf, copyOf } = step.isDeferred ? AS_WRITTEN : sources;
-      yield* stepsFor(withShell(step, shell), { source, keyOf, copyOf, excludesBelowSource }).map(textOf);
+      yield* stepsFor(withShell(step, shell), step.isDeferred ? AS_WRITTEN : sources).map(textOf);
     }
   }
 }
 
-/** Throws {@link DockerfileError}. `own` is the node's platform, and `version` that of its Buildah. */
-export function forBuildah(text: string, options: BuildOptions, own: string, version: string): Prepared {
+/** Throws {@link DockerfileError}. `own` is the node's platform. */
+export function forBuildah(text: string, options: BuildOptions, own: string): Prepared {
   const file = parseDockerfile(text);
   const wanted = options.platform || own;
   const given = new Map(options.args.map(({ name, value }) => [name, value]));
@@ -155,7 +150,7 @@ export function forBuildah(text: string, options: BuildOptions, own: string, ver
   checkOrder(stages);
   const sources = new Sources(stages, file.escape, { own, wanted }, options.contexts);
   let body = '';
-  for (const line of linesOf(stages, sources, version)) {
+  for (const line of linesOf(stages, sources)) {
     body += `${line}\n`;
     if (body.length > MAX_CHARACTERS) throw new DockerfileError('it grows too large when it is prepared');
   }

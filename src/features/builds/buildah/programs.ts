@@ -1,21 +1,20 @@
-/** Finds Buildah and an OCI runtime on this machine, and the files that a sandbox needs in order to run them. */
+/** Finds skein's own Buildah (ADR 95), the machine's OCI runtime, and the files that a sandbox needs to run them. */
 import { existsSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import { join, normalize } from 'node:path';
+import { NO_OWN_BUILDAH } from '../../../platform/host/programs.js';
 import type { Command } from '../../../platform/host/command.js';
-import { isRecentBuildah, LEAST_BUILDAH } from '../../../platform/host/program-versions.js';
+import { buildahArchivePath } from '../../../platform/host/native.js';
 import { SYSTEM_ROOTS } from '../../../platform/host/system-roots.js';
-import { ownProgram } from '../../../platform/host/programs.js';
 
 export const SYSTEM_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
 const SYSTEM_DIRECTORIES = ['/usr', '/bin', '/sbin', '/lib', '/lib64'];
 /** The dynamic loader's index, Debian's links to programs, and where distributions keep their roots of trust. */
 const SYSTEM_FILES = ['/etc/ld.so.cache', '/etc/alternatives', ...SYSTEM_ROOTS];
-const BUILDAH_ADVICE = `install Buildah ${LEAST_BUILDAH} or later there`;
 
 export interface Programs {
+  /** An archive, which the sandbox unpacks. */
   readonly buildah: string;
-  readonly version: string;
   readonly runtime: string;
   /** All that a sandbox sees of the machine. */
   readonly paths: readonly string[];
@@ -35,15 +34,12 @@ async function filesOf(command: Command, program: string): Promise<string[]> {
 
 /** Resolves with what to do if they are not there. */
 export async function findPrograms(command: Command): Promise<Programs | string> {
-  const buildah = await find('buildah');
+  const buildah = buildahArchivePath(process.arch);
   const runtime = await find('runc', 'crun');
-  if (!buildah) return `it is not installed; ${BUILDAH_ADVICE}`;
-  const version =
-    /version (\d+\.\d+)/.exec((await command.run(ownProgram(buildah), ['--version'])).stdout)?.[1] ?? 'unknown';
-  if (!isRecentBuildah(version)) return `its version is ${version}; ${BUILDAH_ADVICE}`;
-  if (!runtime) return 'it needs runc or crun on the PATH';
-  const files = [...(await filesOf(command, buildah)), ...(await filesOf(command, runtime))];
+  if (!buildah) return `${NO_OWN_BUILDAH.text}; ${NO_OWN_BUILDAH.remedy}`;
+  if (!runtime) return 'it has neither runc nor crun on the PATH';
+  const files = await filesOf(command, runtime);
   const others = files.filter((file) => !SYSTEM_DIRECTORIES.some((directory) => file.startsWith(`${directory}/`)));
   const paths = [...SYSTEM_DIRECTORIES, ...SYSTEM_FILES, ...new Set(others)].filter((path) => existsSync(path));
-  return { buildah, version, runtime, paths };
+  return { buildah, runtime, paths };
 }

@@ -5,7 +5,6 @@
  * through the conversation that native/shell/build-image.sh describes.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
-import { dirname } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 import { LeadingLines } from '../../../base/leading-lines.js';
@@ -43,9 +42,10 @@ function start({ programs, pid, cgroupFiles, root, disk, diskBytes }: SandboxSet
     diskBytes,
     IDS.first,
     IDS.count,
+    programs.buildah,
   ];
   const words = [...sandbox, nativeScript('shell/build-image.sh'), ...cgroupFiles, ...programs.paths].map(String);
-  const env = { PATH: [dirname(programs.buildah), ...SYSTEM_PATH].join(':'), HOME: '/run', TMPDIR: '/build/tmp' };
+  const env = { PATH: SYSTEM_PATH.join(':'), HOME: '/run', TMPDIR: '/build/tmp' };
   // The agent's own priority is raised, and so is that of its session.
   return spawn('nice', ['-n', '39', 'nsenter', `--net=/proc/${pid}/ns/net`, 'unshare', ...namespaces, ...words], {
     env,

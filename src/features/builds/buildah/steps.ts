@@ -25,8 +25,6 @@ export interface Names {
   readonly keyOf: (written: string) => string | undefined;
   /** A stage that holds this path of the context as {@link COPIED}. */
   readonly copyOf: (path: string) => string | undefined;
-  /** This Buildah matches a pattern of `--exclude` below the source by itself. */
-  readonly excludesBelowSource?: boolean;
 }
 
 /** So many fit into a line that Buildah reads. */
@@ -117,7 +115,7 @@ function withVariables(step: Instruction, variables: readonly string[]): Instruc
     : { ...step, rest: `:; ${exports} ${step.rest}` };
 }
 
-/** The reference matches a pattern below the source, and Buildah below the context. */
+/** The reference matches a pattern below the source, and Buildah before 1.44 below the context. */
 function excludeOf(step: Instruction, pattern: string): string {
   const [source = '', ...others] = wordsOf(step.rest, '\\').map(({ word }) => word);
   if (others.length !== 1 || /[*?["']/.test(source))
@@ -135,7 +133,7 @@ function flagOf(step: Instruction, flag: string, names: Names): string | string[
   if (name === 'chmod' && /[+=-]/.test(value) && !value.includes('$'))
     throw refusal(step, `${step.keyword} --chmod with symbols is not supported; write the mode in octal`);
   if (name === 'from') return `--from=${names.source(value)}`;
-  if (name === 'exclude' && !names.excludesBelowSource) return excludeOf(step, value);
+  if (name === 'exclude') return excludeOf(step, value);
   return name === 'mount' ? mountFlags(mountIn(flag, names), names) : flag;
 }
 

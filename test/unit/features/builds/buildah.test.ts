@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { parseDockerfile } from '../../../../src/api/dockerfile/parse.js';
 import { LeadingLines } from '../../../../src/base/leading-lines.js';
 import { tarOf } from '../../../../src/base/tar.js';
 import { prepareImage } from '../../../../src/compose/images/archive.js';
@@ -13,18 +12,15 @@ import { surplusCaches } from '../../../../src/features/builds/buildah/caches.js
 import { forBuildah } from '../../../../src/features/builds/buildah/dockerfile.js';
 import { inputFiles } from '../../../../src/features/builds/buildah/inputs.js';
 import { withoutLayers } from '../../../../src/features/builds/buildah/known-layers.js';
-import { forClassic } from '../../../../src/features/builds/classic.js';
 import { readDockerfile } from '../../../../src/features/builds/context.js';
 
 const OPTIONS = { args: [], labels: [], noCache: false, pull: false, isOffline: false };
 const GIB = 2 ** 30;
-const prepared = (text: string, version = '1.43') => forBuildah(text, OPTIONS, 'linux/amd64', version);
+const prepared = (text: string) => forBuildah(text, OPTIONS, 'linux/amd64');
 
 describe('a build with Buildah', () => {
-  it('puts the source before a pattern of --exclude only where Buildah does not', () => {
-    const copy = (version: string) =>
-      /^COPY .*/m.exec(prepared('FROM a\nCOPY --exclude=*.md src /s/', version).text)?.[0];
-    assert.deepEqual(['1.43', '1.44'].map(copy), ['COPY --exclude=src/*.md src /s/', 'COPY --exclude=*.md src /s/']);
+  it('puts the source before a pattern of --exclude', () => {
+    assert.match(prepared('FROM a\nCOPY --exclude=*.md src /s/').text, /^COPY --exclude=src\/\*\.md src \/s\/$/m);
   });
 
   it('names base images so that none is taken for a path, or for a stage', () => {
@@ -51,11 +47,6 @@ describe('a build with Buildah', () => {
       text,
       /^ARG SKEIN_STAGE_0 SKEIN_STAGE_1 SKEIN_IMAGES\nRUN --mount=type=bind,target=\/c,source=\/files,/m,
     );
-  });
-
-  it("repeats a parent stage's arguments only for a release that loses them", () => {
-    const count = (version: string) => prepared('FROM a AS b\nARG C=1\nFROM b', version).text.split('ARG C').length - 1;
-    assert.deepEqual([count('1.39'), count('1.43')], [2, 1]);
   });
 
   it('keeps build arguments off command lines, and names from changing flags', () => {
@@ -128,21 +119,5 @@ describe('a build with Buildah', () => {
       ),
       ['own'],
     );
-  });
-});
-
-describe('a build with the classic builder', () => {
-  it('is given the platform arguments, after the directives', () => {
-    const file = parseDockerfile('# escape=`\nFROM --platform=$BUILDPLATFORM a\nARG TARGETARCH\nCOPY --link `\n b c');
-    const request = { ...OPTIONS, platform: 'linux/arm64', diskBytes: 1, timeoutMs: 1 };
-    const { dockerfile, args } = forClassic(request, file, 'linux/amd64');
-    assert.equal(
-      dockerfile,
-      '# escape=`\nARG BUILDPLATFORM\nARG TARGETARCH\nFROM --platform=$BUILDPLATFORM a\nARG TARGETARCH\nCOPY b c',
-    );
-    assert.deepEqual(args.map(Object.values), [
-      ['BUILDPLATFORM', 'linux/amd64'],
-      ['TARGETARCH', 'arm64'],
-    ]);
   });
 });

@@ -18,16 +18,16 @@ describe('the rights of a build', () => {
   };
 
   it("are the grant's, and the least for an account that its own project can change", () => {
-    assert.deepEqual(rights('skein-access:ada'), { mayUseClassic: false, limits: raised });
+    assert.deepEqual(rights('skein-access:ada'), { limits: raised });
     for (const least of [
       rights('shop:ada'),
       rights('shop:runner'),
       rights('skein-access:eve'),
       buildRightsIn(undefined),
     ])
-      assert.deepEqual(least, { mayUseClassic: false, limits: DEFAULT_BUILD_LIMITS });
-    assert.deepEqual(rights('git-shop:runner'), { mayUseClassic: false });
-    assert.deepEqual(rights('shop:root', true), { mayUseClassic: true });
+      assert.deepEqual(least, { limits: DEFAULT_BUILD_LIMITS });
+    assert.deepEqual(rights('git-shop:runner'), {});
+    assert.deepEqual(rights('shop:root', true), {});
   });
 
   it('refuse each limit that is raised', () => {
