@@ -23,7 +23,7 @@ import {
   type CommandResult,
 } from './command.js';
 import { nativeScript } from './native.js';
-import type { Program } from './programs.js';
+import { isProgram, type Program } from './programs.js';
 import { ShellWordError, shellWords } from './shell-words.js';
 
 interface Waiting {
@@ -43,6 +43,7 @@ class Launcher implements Command {
   async run(program: Program, args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
     // The shell's `exec` and `command` would take it for one of their own options.
     if (program.startsWith('-')) throw new ShellWordError(`not the name of a program: ${program}`);
+    if (!isProgram(program)) throw new ShellWordError(`not a program that skein runs: ${program}`);
     const shell = this.start();
     if (!shell) return systemCommand.run(program, args, options);
     const id = String(++this.serial);

@@ -183,7 +183,18 @@ export type OwnProgram = string & { readonly isOwnProgram: true };
 
 export type Program = ProgramName | `${IptablesBackend}-${'save' | 'restore'}` | OwnProgram;
 
-export const ownProgram = (path: string): OwnProgram => path as OwnProgram;
+const IPTABLES_BACKEND = /^ip6?tables-(?:legacy|nft)-(?:save|restore)$/;
+/** A process has a handful of them. */
+const own = new Set<string>();
+
+export function ownProgram(path: string): OwnProgram {
+  own.add(path);
+  return path as OwnProgram;
+}
+
+/** What the type {@link Program} says, for a name that has got past the compiler. */
+export const isProgram = (name: string): boolean =>
+  own.has(name) || groupOf(name) !== undefined || IPTABLES_BACKEND.test(name);
 
 export const groupOf = (name: string): ProgramGroup | undefined =>
   PROGRAM_GROUPS.find(({ names }: ProgramGroup) => names.includes(name));

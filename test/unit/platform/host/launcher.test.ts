@@ -70,6 +70,7 @@ describe('programs run through a shell that stays', () => {
   it('are refused when the shell would change their meaning', async () => {
     await assert.rejects(launchedCommand.run(ownProgram('ls'), ['.\0.']), { code: 'ERR_SHELL_WORD' });
     await assert.rejects(launchedCommand.run(ownProgram('-a'), ['x', 'true']), { code: 'ERR_SHELL_WORD' });
+    await assert.rejects(launchedCommand.run('date' as never, []), /not a program that skein runs: date/);
     await assert.rejects(launchedCommand.run(ownProgram('true; true'), []), { code: 'ENOENT' });
     const { code, stdout } = await launchedCommand.run(ownProgram('eval'), ['echo interpreted']);
     assert.deepEqual([code, stdout], [127, '']);
