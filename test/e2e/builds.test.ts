@@ -20,7 +20,7 @@ COPY --link --chmod=755 text /
 
 describe('a build on a node', function () {
   this.timeout(BUILD_PATIENCE_MS);
-  const { fault, work, node, skein, project, builds } = useBuilds();
+  const { fault, work, node, skein, project, builds, cluster } = useBuilds();
 
   it("deploys a current Dockerfile for a project's user who has no Docker, and uses the cache the next time", async () => {
     await mkdir(work, { recursive: true });
@@ -69,13 +69,16 @@ describe('a build on a node', function () {
     assert.match(warned.output, /Warning: h1 cannot build: .*the disk is read-only/);
   });
 
-  it("builds another service's image first if that is a context, with the arguments of the command line", async () => {
+  it("builds another service's image first if that is a context, with the arguments of the command line, and equal builds once", async () => {
     const common = { build: { dockerfile_inline: `FROM ${BASE}\nARG WORD\nRUN echo "$$WORD" >/word` }, scale: 0 };
     const app = { build: { context: 'app', additional_contexts: { parent: 'service:common' } } };
     const output = await builds('FROM parent\nRUN tr a-z A-Z </word', {
-      top: { services: { app, common } },
-      flags: ['--build-arg', 'WORD=inherited', 'app'],
+      top: { services: { app, common, twin: app } },
+      flags: ['--build-arg', 'WORD=inherited', 'app', 'twin'],
     });
     assert.match(output, /^INHERITED$/m);
+    assert.deepEqual(output.match(/^\w+(?=: building)/gm), ['common', 'app']);
+    const manifest = (name: string) => cluster.kubectlMust(1, ['get', '--raw', `/v2/shop/${name}/manifests/latest`]);
+    assert.equal(await manifest('twin'), await manifest('app'));
   });
 });

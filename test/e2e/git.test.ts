@@ -16,8 +16,9 @@ describe('skein git', function () {
   it('builds and deploys a repository, follows a push, and leaves the project running when it is removed', async () => {
     const clone = await server.create('shop');
     const routed = { ports: ['8080:80'], 'x-skein': { host: 'shop.example.com', tls: false } };
+    const built = { ...WEB, image: undefined, volumes: [], build: '.' };
     const first = await clone.push({
-      'compose.yaml': composeFile({ web: { ...WEB, image: undefined, volumes: [], build: '.', ...routed } }),
+      'compose.yaml': composeFile({ web: { ...built, ...routed }, worker: built }),
       Dockerfile: `FROM ${IMAGE}\nCOPY text /\nRUN [ $(date -r /text +%Y) != 1970 ] && grep shop.svc /etc/resolv.conf && tr a-z A-Z </text >/www/index.html\n`,
       text: 'one',
     });
@@ -35,7 +36,9 @@ describe('skein git', function () {
     assert.match(refused.message ?? '', /cannot build: .*the disk is read-only/);
     await fault.end();
     await ends('shop', await clone.push({ text: 'two' }), 'Deployed');
-    assert.match(await git(['logs', 'shop']), /STEP 3\/3/);
+    const log = await git(['logs', 'shop']);
+    assert.match(log, /STEP 3\/3/);
+    assert.doesNotMatch(log, /worker: building/);
     assert.match(await git(['ls']), /^shop +shop +main +\w{8} +Deployed +\w+ +Change text$/m);
     await git(['remove', 'shop', '--yes']);
     await serves(':8080', 'TWO');

@@ -10,7 +10,7 @@ import { objectName } from '../../compose/translate/names.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText } from '../failure.js';
 import { builderOf } from '../git/settings.js';
-import { pushImage } from '../../compose/images/push.js';
+import { pushImage, shareImage } from '../../compose/images/push.js';
 import { printable } from '../printers/printable.js';
 import { OWN_ARCH } from '../release-archives.js';
 import { BuildArguments } from './build-arguments.js';
@@ -83,6 +83,10 @@ async function builderFor({ http, client }: DeployedProject, flags: BuildFlags, 
   return builder;
 }
 
+/** Is equal for two services whose builds differ only in the names of their images. */
+const keyOf = ({ args, variables, input, env }: Build) =>
+  JSON.stringify([args.filter((one) => !one.startsWith('--tag=')), [...variables], input, env]);
+
 /** The images, pinned by digest, by service. */
 export async function buildImages(
   builds: readonly Build[],
@@ -100,6 +104,8 @@ export async function buildImages(
   const more = [...(noCache ? ['--no-cache'] : []), ...(pull ? ['--pull'] : []), ...ssh.map((one) => `--ssh=${one}`)];
   const extra = await BuildArguments.read(client, flags);
   const ordered = new Map(builds.flatMap((one) => [...one.bases, one]).map((one) => [one.service, one]));
+  // The user's Docker needs each name, and repeats nothing.
+  const builtOnNode = new Map<string, { readonly service: string; readonly image: string }>();
   for (const [service, written] of ordered) {
     const variables = extra.of(service);
     const build = { ...written, bases: [], variables: new Map([...written.variables, ...variables]) };
@@ -109,6 +115,13 @@ export async function buildImages(
     }
     const repository = parseRepository(`${client.namespace}/${objectName(service)}`);
     if (!repository) throw new CliError(`${service} cannot be the name of an image`);
+    const twin = builtOnNode.get(keyOf(build));
+    if (twin) {
+      context.stdout.write(`${service}: using the image of ${twin.service}, which has the same build\n`);
+      images.set(service, await shareImage(http.connection, twin.image, repository));
+      await extra.keep(service);
+      continue;
+    }
     context.stdout.write(`${service}: building${builder ? ` on ${builder.node}` : ''}\n`);
     const log = (text: string) => void context.stderr.write(text);
     const check = (architecture: string | undefined) => {
@@ -122,6 +135,7 @@ export async function buildImages(
       : pushImage(http.connection, { docker }, { repository, tag: 'latest', isBuilt: true, check, log }, context));
     context.stdout.write(`${service}: sent ${sentBlobs} of ${blobs} blobs (${(sentBytes / 2 ** 20).toFixed(1)} MiB)\n`);
     images.set(service, image);
+    if (builder) builtOnNode.set(keyOf(build), { service, image });
     await extra.keep(service);
   }
   // A base is deployed only if it was asked for.

@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { bytesText } from '../../base/bytes-text.js';
 import { makeLargeTemporary } from '../../base/directories.js';
 import { systemText } from '../../base/system-text.js';
@@ -52,11 +53,34 @@ async function prepareFromDocker(name: string, directory: string, env: NodeJS.Pr
   return prepared.value;
 }
 
+/** Where the registry serves an image that a deployment has built. */
+export const manifestPathOf = (image: string): string =>
+  REGISTRY_ROOT + image.slice(CLUSTER_REGISTRY.length + 1).replace(':latest@', '/manifests/');
+
+/** Resolves with the image, pinned by its digest. */
+async function putManifest(
+  connection: HttpConnection,
+  manifest: PreparedImage['manifest'],
+  { repository, tag, isBuilt }: PushTarget,
+): Promise<string> {
+  // The peer copies the blobs to a second machine before it answers.
+  await connection.request({
+    method: 'PUT',
+    path: `${REGISTRY_ROOT}${repository.path}/manifests/${tag}`,
+    ...(isBuilt && { query: { built: 'true' } }),
+    contentType: OCI_MANIFEST,
+    body: manifest,
+    timeoutMs: 0,
+  });
+  return `${CLUSTER_REGISTRY}/${repository.path}:${tag}@sha256:${createHash('sha256').update(manifest).digest('hex')}`;
+}
+
 async function send(
   connection: HttpConnection,
   { manifest, blobs, architecture }: PreparedImage,
-  { repository, tag, isBuilt, log }: PushTarget,
+  target: PushTarget,
 ): Promise<Pushed> {
+  const { repository, log } = target;
   const base = REGISTRY_ROOT + repository.path;
   const isPresent = (digest: string) =>
     connection.request({ method: 'HEAD', path: `${base}/blobs/${digest}` }).then(
@@ -82,23 +106,14 @@ async function send(
     sentBlobs++;
     sentBytes += size;
   }
-  // The peer copies the blobs to a second machine before it answers.
-  await connection.request({
-    method: 'PUT',
-    path: `${base}/manifests/${tag}`,
-    ...(isBuilt && { query: { built: 'true' } }),
-    contentType: OCI_MANIFEST,
-    body: manifest,
-    timeoutMs: 0,
-  });
-  const digest = createHash('sha256').update(manifest).digest('hex');
-  return {
-    image: `${CLUSTER_REGISTRY}/${repository.path}:${tag}@sha256:${digest}`,
-    architecture,
-    blobs: blobs.length,
-    sentBlobs,
-    sentBytes,
-  };
+  const image = await putManifest(connection, manifest, target);
+  return { image, architecture, blobs: blobs.length, sentBlobs, sentBytes };
+}
+
+/** Gives an image that a deployment has built to another service of its namespace, which has its blobs already. */
+export async function shareImage(connection: HttpConnection, image: string, repository: Repository): Promise<string> {
+  const manifest = await buffer(await connection.stream({ path: manifestPathOf(image) }));
+  return putManifest(connection, manifest, { repository, tag: 'latest', isBuilt: true });
 }
 
 export async function pushImage(

@@ -200,19 +200,21 @@ class Attempt {
   /** A second build of the same files would be another image, which restarts services and repeats Jobs. */
   private async build(plans: Inputs['builds']): Promise<Map<string, string>> {
     const images = new Map<string, string>();
+    const byDigest = new Map<string, string>();
     for (const written of plans) {
       const plan = withBases(written, images);
       const { service, digest } = plan;
       const { built = [] } = this.state;
       let image = built.find((one) => one.service === service && one.digest === digest)?.image;
       if (image === undefined || !(await isInRegistry(this.run, image))) {
-        image = await buildImage(this.run, this.target.namespace, plan, this.log.write);
+        image = await buildImage(this.run, this.target.namespace, plan, this.log.write, byDigest.get(digest));
         const others = built.filter(
           (one) => one.service !== service && plans.some((other) => other.service === one.service),
         );
         await this.save({ built: [...others, { service, digest, image }] });
       }
       images.set(service, image);
+      byDigest.set(digest, image);
     }
     return images;
   }
