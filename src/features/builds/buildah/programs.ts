@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import { join, normalize } from 'node:path';
-import { NO_OWN_BUILDAH } from '../../../platform/host/programs.js';
+import { groupOf, NO_OWN_BUILDAH, type ProgramName } from '../../../platform/host/programs.js';
 import type { Command } from '../../../platform/host/command.js';
 import { buildahArchivePath } from '../../../platform/host/native.js';
 import { SYSTEM_ROOTS } from '../../../platform/host/system-roots.js';
@@ -11,6 +11,8 @@ export const SYSTEM_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/
 const SYSTEM_DIRECTORIES = ['/usr', '/bin', '/sbin', '/lib', '/lib64'];
 /** The dynamic loader's index, Debian's links to programs, and where distributions keep their roots of trust. */
 const SYSTEM_FILES = ['/etc/ld.so.cache', '/etc/alternatives', ...SYSTEM_ROOTS];
+/** Those of a sandbox that a machine may lack. */
+const NEEDED: readonly ProgramName[] = ['mkfs.ext4', 'pivot_root', 'gzip'];
 
 export interface Programs {
   /** An archive, which the sandbox unpacks. */
@@ -20,7 +22,7 @@ export interface Programs {
   readonly paths: readonly string[];
 }
 
-async function find(...names: readonly string[]): Promise<string | undefined> {
+async function findOnPath(...names: readonly string[]): Promise<string | undefined> {
   const directories = [...(process.env['PATH'] ?? '').split(':'), ...SYSTEM_PATH].filter((one) => one.startsWith('/'));
   const path = names.flatMap((name) => directories.map((one) => join(one, name))).find((one) => existsSync(one));
   return path && realpath(path);
@@ -33,7 +35,9 @@ async function filesOf(command: Command, program: string): Promise<string[]> {
 }
 
 /** Resolves with what to do if they are not there. */
-export async function findPrograms(command: Command): Promise<Programs | string> {
+export async function findPrograms(command: Command, find = findOnPath): Promise<Programs | string> {
+  for (const name of NEEDED)
+    if (!(await find(name))) return `${name} is missing; on Debian, install ${groupOf(name)?.packages.join()}`;
   const buildah = buildahArchivePath(process.arch);
   const runtime = await find('runc', 'crun');
   if (!buildah) return `${NO_OWN_BUILDAH.text}; ${NO_OWN_BUILDAH.remedy}`;

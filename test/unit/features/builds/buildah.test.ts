@@ -12,6 +12,8 @@ import { surplusCaches } from '../../../../src/features/builds/buildah/caches.js
 import { forBuildah } from '../../../../src/features/builds/buildah/dockerfile.js';
 import { inputFiles } from '../../../../src/features/builds/buildah/inputs.js';
 import { withoutLayers } from '../../../../src/features/builds/buildah/known-layers.js';
+import { findPrograms } from '../../../../src/features/builds/buildah/programs.js';
+import { systemCommand } from '../../../../src/platform/host/command.js';
 import { readDockerfile } from '../../../../src/features/builds/context.js';
 
 const OPTIONS = { args: [], labels: [], noCache: false, pull: false, isOffline: false };
@@ -21,6 +23,13 @@ const prepared = (text: string) => forBuildah(text, OPTIONS, 'linux/amd64');
 describe('a build with Buildah', () => {
   it('puts the source before a pattern of --exclude', () => {
     assert.match(prepared('FROM a\nCOPY --exclude=*.md src /s/').text, /^COPY --exclude=src\/\*\.md src \/s\/$/m);
+  });
+
+  it('names a program that the machine lacks, and its package', async () => {
+    const without = (absent: string) =>
+      findPrograms(systemCommand, (name) => Promise.resolve(name === absent ? undefined : `/usr/bin/${name}`));
+    assert.equal(await without('mkfs.ext4'), 'mkfs.ext4 is missing; on Debian, install e2fsprogs');
+    assert.equal(await without('pivot_root'), 'pivot_root is missing; on Debian, install util-linux-extra');
   });
 
   it('names base images so that none is taken for a path, or for a stage', () => {
