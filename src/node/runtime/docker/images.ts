@@ -166,9 +166,16 @@ export class DockerImages {
     );
     await finish(stream, 'ERR_IMAGE_PULL');
     this.changed();
-    const image = await this.status(reference);
+    const image = (await this.status(reference)) ?? (auth && (await this.complete(reference, auth)));
     if (!image) throw new RuntimeError('ERR_IMAGE_PULL', `image "${reference}" is absent after its pull`);
     return image;
+  }
+
+  /** Brings the layers that the engine's pull has skipped. */
+  private async complete(reference: string, auth: { username: string; password: string }): Promise<Image | undefined> {
+    const archive = await (await import('./whole-image.js')).wholeImage(reference, auth);
+    if (archive) await this.load(archive);
+    return this.status(reference);
   }
 
   async remove(id: string): Promise<void> {
