@@ -281,9 +281,9 @@ function reboots(world: FeatureWorld): Scenario {
       await world.finish(requestReboots(deps, json({ nodes: [WORKER], allowDowntime: true })));
       await world.until('the pod is evicted', () => !world.find(kinds.PODS, 'drained'));
       await world.finish(cancelReboots(deps));
-      await world.addPod('forced');
-      await world.finish(world.agent.client.patch(kinds.NODES, '', WORKER, 'merge', drainPatch(true)));
-      await world.until('the drain of the Node evicts it', () => !world.find(kinds.PODS, 'forced'));
+      await world.addPod('asked');
+      await world.finish(world.agent.client.patch(kinds.NODES, '', WORKER, 'merge', drainPatch(false)));
+      await world.until('the drain of the Node evicts it', () => !world.find(kinds.PODS, 'asked'));
       await world.finish(world.agent.client.patch(kinds.NODES, '', WORKER, 'merge', UNCORDON));
     },
   };
