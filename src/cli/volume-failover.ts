@@ -4,7 +4,7 @@ import { isForbidden } from '../api/errors.js';
 import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../api/resource.js';
 import { boundVolumeOf, COPIED } from '../api/storage/claims.js';
 import { copyStateOf, lastHolderOf, ownerLeaseOf } from '../api/storage/current-copies.js';
-import { FAIL_OVER, lostWriterOf } from '../api/storage/failovers.js';
+import { failoverByClaim, lostWriterOf } from '../api/storage/failovers.js';
 import { claimOf, failoverPatch, failoverText, pendingFailovers } from '../api/storage/pending-failovers.js';
 import type { PendingFailover } from '../api/storage/pending-failovers.js';
 import { isReady } from '../api/readiness.js';
@@ -44,7 +44,7 @@ type Claim = { readonly namespace: string; readonly name: string };
 
 export async function failOver(client: Client, claim: Claim, flags: Flags, context: CliContext): Promise<void> {
   const pending = await pendingFor(client, claim).catch(unless(isForbidden));
-  if (!pending) return failOverByClaim(client, claim, flags, context);
+  if (!pending) return askByClaim(client, claim, flags, context);
   const { record, writer, volumes } = pending;
   if (pending.isUnfenced)
     throw new CliError(
@@ -68,20 +68,16 @@ export async function failOver(client: Client, claim: Claim, flags: Flags, conte
 }
 
 /** For a project's user, who sees only the claim. The node with the copy does the rest. */
-async function failOverByClaim(client: Client, { namespace, name }: Claim, flags: Flags, context: CliContext) {
+async function askByClaim(client: Client, { namespace, name }: Claim, flags: Flags, context: CliContext) {
   const read = () => client.get(PERSISTENTVOLUMECLAIMS, namespace, name);
-  const { message = '', lastProbeTime } = lostWriterOf(await read()) ?? {};
-  if (!lastProbeTime)
+  const asked = failoverByClaim(await read());
+  if (!asked)
     throw new CliError(
       `claim ${namespace}/${name} does not wait for a failover that you may ask for, so nothing was changed. A cluster administrator's \`skein status\` says more`,
     );
-  context.stderr.write(`${printable(`${namespace}/${name}: ${message.split('. ')[0]}`)}.\n`);
-  context.stderr.write(
-    'That includes acknowledged writes and any rewind. The other claims of its pod fail over too.\n',
-  );
+  for (const line of asked.text) context.stderr.write(`${printable(line)}\n`);
   await confirm('Fail over and lose those writes?', flags, context);
-  const metadata = { annotations: { [FAIL_OVER]: lastProbeTime } };
-  let claim = await client.patch(PERSISTENTVOLUMECLAIMS, namespace, name, 'merge', { metadata });
+  let claim = await client.patch(PERSISTENTVOLUMECLAIMS, namespace, name, 'merge', asked.patch);
   const left = await waitFor(context, TAKEOVER_MS, async () => {
     claim = await read();
     return lostWriterOf(claim) ? ['the writer to be fenced and the copy to take over'] : [];

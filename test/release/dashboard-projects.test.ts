@@ -316,3 +316,41 @@ describe("a project's page", function () {
     await assertAccessible(page, 'a project with a certificate');
   });
 });
+
+describe("a project's deployer with a phone", function () {
+  this.timeout(2 * PATIENCE_MS);
+  const cluster = useCluster(3);
+  const project = useProject(cluster);
+  let browser: Browser | undefined;
+  after(() => browser?.close());
+
+  it('fails a volume over, after the page has named the writes that its copy lacks', async () => {
+    const cli = (...words: string[]) => {
+      const { program, args, env } = cluster.agent(1).skein(...words, '--data-dir', cluster.agent(1).dataDir);
+      return must(program, args, { env });
+    };
+    await cluster.kubectlMust(1, ['cordon', 'h1']);
+    await project.write({ 'compose.yaml': blog('busybox:skein', 'first') });
+    await project.must('up');
+    const file = join(project.directory, 'dev.yaml');
+    await cli('access', 'grant', 'dev', '-p', 'my_blog', '-o', file);
+    const token = /token: (\S+)/.exec(await readFile(file, 'utf8'))?.[1];
+    const writer = async () => /^my-blog +site +Bound .* h(\d) +h\d \(/m.exec(await cli('volume', 'list'))?.[1];
+    const host = Number((await eventually('the volume is copied', PATIENCE_MS, writer, { pollMs: 1_000 })).value);
+    browser = await Browser.open(chromiumProgram() ?? assert.fail('this test needs Chromium'));
+    const { page, errors } = await browser.page({ viewport: { width: 375, height: 700 }, colorScheme: 'dark' });
+    await page.goto(`https://${cluster.lab.address(1)}:6443/ui/#token=${token}`);
+    await cluster.lab.cut(host);
+    const problem = page.getByRole('listitem').filter({ hasText: 'site waits for its data' });
+    await problem.getByRole('button', { name: 'Fail over' }).click({ timeout: PATIENCE_MS });
+    await page
+      .getByRole('dialog')
+      .getByText(new RegExp(`^my-blog/site: .*h${host}`))
+      .waitFor();
+    await assertAccessible(page, "a deployer's failover");
+    await page.getByRole('dialog').getByRole('button', { name: 'Fail over' }).click();
+    await page.getByRole('heading', { name: 'site failed over' }).waitFor({ timeout: PATIENCE_MS });
+    await page.getByRole('row', { name: /^my_blog Running 1\/1/ }).waitFor({ timeout: PATIENCE_MS });
+    assert.deepEqual(errors, []);
+  });
+});

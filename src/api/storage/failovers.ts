@@ -14,6 +14,20 @@ export const FAIL_OVER = 'volumes.skein.dev/fail-over';
 export const lostWriterOf = ({ status }: PersistentVolumeClaim) =>
   status?.conditions?.find(({ reason }) => reason === WRITER_NOT_READY);
 
+/** What a user who sees only the claim confirms, and the merge patch that asks for it. Undefined if they cannot ask. */
+export function failoverByClaim(claim: PersistentVolumeClaim) {
+  const { message = '', lastProbeTime } = lostWriterOf(claim) ?? {};
+  if (!lastProbeTime) return undefined;
+  const { namespace, name, uid } = claim.metadata;
+  return {
+    text: [
+      `${namespace}/${name}: ${message.split('. ')[0]}.`,
+      'That includes acknowledged writes and any rewind. The other claims of its pod fail over too.',
+    ],
+    patch: { metadata: { uid, annotations: { [FAIL_OVER]: lastProbeTime } } },
+  };
+}
+
 const RECENT_MS = 7 * 86_400_000;
 
 /** A sentence for each claim whose writer is lost. */
