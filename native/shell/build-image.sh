@@ -28,7 +28,18 @@ mkdir /run/helpers /run/input
 ln -s /bin/false /run/helpers/netavark
 rm -rf /build/work
 mkdir -p /build/tmp /build/work/context
-ln -s /build/tmp /var/tmp
+# Buildah keeps large files in /var/tmp. That exists only if the runtime lies there, which has to stay in its place.
+if [ -d /var/tmp ]; then
+  mkdir /build/work/tmp
+  for path in /var/tmp/* /var/tmp/.[!.]*; do
+    [ -e "$path" ] || continue
+    if [ -d "$path" ]; then mkdir "/build/work${path#/var}"; else : >"/build/work${path#/var}"; fi
+    mount --rbind "$path" "/build/work${path#/var}"
+  done
+  mount --rbind /build/work/tmp /var/tmp
+else
+  ln -s /build/tmp /var/tmp
+fi
 # A build that was stopped has left its containers, and its temporary files. Cache mounts lie among those.
 find /build/tmp -mindepth 1 -maxdepth 1 ! -name 'buildah-cache*' -exec rm -rf {} +
 buildah rm --all >/dev/null
