@@ -25,6 +25,9 @@ export interface ReplaysDeps {
 /** Each purpose has one result for a volume at a time. An agent that starts removes them all. */
 export type Purpose = 'takeover' | 'recovery' | 'audit';
 
+/** A log is read faster than a slow disk writes, so most of it can still be unwritten at its end. */
+const END_MS = 30 * 60_000;
+
 const nameOf = (purpose: Purpose, volume: string) => `${CLONE}${purpose}-${volume}`;
 
 /** Throws if this machine could not replay a log in its pool. */
@@ -52,7 +55,7 @@ export class Replays {
     const name = nameOf(purpose, volume);
     await this.discard(purpose, volume);
     // Overwrites of a full volume need more than its size until the next snapshot.
-    const limits = { clock, volume, bytes: (await bytesOf(volume)) + MAX_LOG_BYTES };
+    const limits = { clock, volume, bytes: (await bytesOf(volume)) + MAX_LOG_BYTES, endMs: END_MS };
     const identity = { name: memberText({ volume: name, number: ONLY }), uuid: random.bytes(16), baseUuid: base.uuid };
     const stream = Readable.from(replayStream(reader.bodies(span), identity), { objectMode: false });
     await snapshots.receive(name, ONLY, stream, undefined, limits);

@@ -57,6 +57,8 @@ export interface Untrusted {
   /** The size of the volume. */
   readonly bytes: number;
   readonly signal: AbortSignal;
+  /** How long btrfs may take after the end of the stream, instead of the sender's limit. */
+  readonly endMs?: number;
 }
 
 export type Sender =
@@ -104,12 +106,13 @@ export class Receiver {
       if (!checked.destroyed) await this.btrfs('qgroup', 'limit', String(quotaOfCopy(bytes)), path);
     });
     const stallMs = sender.trust === 'linked' ? LINKED_STALL_MS : STALL_MS;
+    const { endMs = stallMs } = sender;
     // A complete stream can still make btrfs wait for ever, at a named pipe.
     const stuck = new AbortController();
     let cancel: Cancel | undefined;
     const pace = sender.trust === 'linked' ? watchedStream(clock, { stallMs }) : paced(clock);
     pace.once('end', () => {
-      cancel = clock.timer(stallMs, () => stuck.abort(new Error('btrfs receive does not end')));
+      cancel = clock.timer(endMs, () => stuck.abort(new Error('btrfs receive does not end')));
     });
     const script = ['sh', '-c', nativeScript('shell/confined-receive.sh'), 'sh', dirname(path), mountPoint];
     const stopMeasuring = this.watchSize(path, sender, stuck);
