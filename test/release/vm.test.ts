@@ -154,6 +154,46 @@ function itRunsPods(): void {
   });
 }
 
+function itBuilds(): void {
+  it('builds an image in a sandbox', async () => {
+    const copy = 'tar -C "$1" -c build | "$0" ssh tar -x -C /root';
+    await must('bash', ['-o', 'pipefail', '-c', copy, VM, MANIFESTS], SLOW);
+    await guest.must(
+      `cd build && WORD=hidden skein up --build-on vm --build-memory 512Mi --build-disk 1Gi --timeout 20m`,
+    );
+    await untilPrints('the image has what its step saw', /hidden +0 +[1-9]\d+ .*Seccomp:\s2.*done/s, () =>
+      guest.must('cd build && WORD=hidden skein logs built'),
+    );
+    await guest.must('cd build && WORD=hidden skein down');
+  });
+}
+
+function itWritesToSlowDisks(): void {
+  it('lets a container with a memory limit write as fast as one without', async () => {
+    const secondsOf = async (container: string) => {
+      const script = `time -p dd if=/dev/zero of=/data/file bs=1M count=60 conv=fsync && rm /data/file`;
+      const output = await kubectl(`exec slow-disk -c ${container} -- sh -c`, `(${script}) 2>&1`);
+      return Number(/real ([\d.]+)/.exec(output)?.[1]);
+    };
+    await apply('slow-disk');
+    await reportOf('slow-disk -c c');
+    await vm('bandwidth', '6');
+    try {
+      // The agent measures the disk during the first.
+      const [, free, limited] = [await secondsOf('c'), await secondsOf('c'), await secondsOf('limited')];
+      const limit = await guest.must('cd /sys/fs/btrfs/*/bdi && cat strict_limit max_bytes');
+      note(
+        `60 MiB took ${free} s, and ${limited} s with a memory limit; strict and bytes: ${limit.split('\n').join()}`,
+      );
+      assert.match(limit, /^1\n/);
+      assert.ok(limited < 2 * free);
+    } finally {
+      await vm('bandwidth', '0');
+      await remove('slow-disk');
+    }
+  });
+}
+
 function itSurvivesRestarts(): void {
   it('keeps acknowledged writes and synced files in a power cut', async () => {
     const configMap = `configmap acknowledged-${process.pid}`;
@@ -316,6 +356,45 @@ function describeSharedVolume(): void {
   });
 }
 
+function describeJournal(): void {
+  describe('a volume with a journal', () => {
+    const { peer, witness } = useOutsideAgents();
+    const atPeer = `--server https://${OUTSIDE}:6443`;
+
+    afterEach('delete the volume and remove the peers', async () => {
+      try {
+        await remove('journal');
+      } finally {
+        await witness.stop();
+        await guest.run('skein peer remove witness --force; skein peer remove outside --force --allow-data-loss');
+      }
+    });
+
+    it('has every acknowledged write at its copy after a power cut', async () => {
+      await peer.join();
+      await witness.join('--witness');
+      await until('there are three peers', guest.succeeds('skein status | grep " 3 of 3 peers"'));
+      await untilSucceeds('the other node takes no pods', () => kubectl('taint node outside pods:NoSchedule'));
+      await apply('journal');
+      await untilPrints('the pod has the mount', / fuse/, () => inPod('journal-0', 'grep " /data " /proc/mounts'));
+      await kubectl('taint node outside pods-');
+      await untilSucceeds(`the copy is in sync (see ${peer.logFile})`, () =>
+        kubectl('wait pvc/journal --for=condition=skein.dev/InSync --timeout=1s'),
+      );
+      await inPod('journal-0', 'for row in 1 2 3; do echo $row >>/data/rows && sync /data/rows; done');
+      await vm('power-cut');
+      try {
+        await untilPrints('the copy has the rows', /^1\n2\n3$/, () =>
+          kubectl(`${atPeer} exec journal-0 -- cat /data/rows`),
+        );
+      } finally {
+        await vm('boot');
+        await untilPrints('the node is ready', /vm +Ready/, () => kubectl('get nodes'));
+      }
+    });
+  });
+}
+
 describe('a virtual machine', function () {
   this.timeout(4 * SLOW.timeoutMs);
 
@@ -338,6 +417,7 @@ describe('a virtual machine', function () {
 
   describe('with Docker Engine', () => {
     itRunsPods();
+    itBuilds();
 
     it('serves an Ingress', serveIngress);
 
@@ -354,6 +434,7 @@ describe('a virtual machine', function () {
 
   describeWireGuard();
   describeSharedVolume();
+  describeJournal();
 
   describe('that serves an Ingress', () => {
     it('is as it was after an uninstall', async () => {
@@ -364,11 +445,14 @@ describe('a virtual machine', function () {
 
   describe('with containerd', () => {
     itInstalls('after the first installation is gone', async () => {
-      await install('--runtime containerd');
+      await guest.must('wipefs --all /dev/vdb');
+      await install('--runtime containerd --volume-device /dev/vdb');
       assert.match(await kubectl('get nodes -o wide'), /containerd:\/\//);
     });
 
     itRunsPods();
+    itBuilds();
+    itWritesToSlowDisks();
 
     it('runs a pod in a user namespace', async () => {
       await apply('users');
