@@ -76,17 +76,23 @@ export function registeredMinorOf(version: unknown): number | undefined {
   return minor === undefined ? undefined : Number(minor);
 }
 
-// Drains.
+// Work that the holder of an elected role carries out.
 
-/** A peer of 0.5.0 in one of the elected roles would neither carry a drain out, nor end it at an uncordon. */
-export function drainRefusal(nodes: readonly Node[]): string | undefined {
+function whileOlderPeerRuns(nodes: readonly Node[], refusal: string, advice: string): string | undefined {
   const old = nodes.find(
     ({ metadata, status }) =>
       metadata.labels?.[KUBELET_LABEL] === undefined && awaitsUpgrade(releaseOf(status?.nodeInfo?.kubeletVersion)),
   );
-  const advice = 'finish the upgrade, or use `kubectl drain`';
-  return old && `skein drains no node while peer ${old.metadata.name} runs ${PREVIOUS_RELEASE}: ${advice}`;
+  return old && `${refusal} while peer ${old.metadata.name} runs ${PREVIOUS_RELEASE}: upgrade it, or ${advice}`;
 }
+
+/** A peer of 0.5.0 would neither carry a drain out, nor end it at an uncordon. */
+export const drainRefusal = (nodes: readonly Node[]): string | undefined =>
+  whileOlderPeerRuns(nodes, 'skein drains no node', 'use `kubectl drain`');
+
+/** Under a peer of 0.5.0 an operation would wait, with its services stopped, and go on whenever the role moves. */
+export const operationRefusal = (nodes: readonly Node[]): string | undefined =>
+  whileOlderPeerRuns(nodes, 'no project is changed', `use the client of ${PREVIOUS_RELEASE}`);
 
 // Compose and Git
 

@@ -123,23 +123,13 @@ function upgradeAndRollBack(claims: number): void {
     await copied();
   });
 
-  it('is rewound while its copy is on the previous release', async () => {
-    const own = await writer();
-    const skein = (...words: string[]) => skeinOn(own, ...words, '-n', 'default');
-    const kubectl = (...args: string[]) => cluster.kubectlMust(own, args);
-    await kubectl('annotate', 'pvc', '--all', 'volumes.skein.dev/points=true');
-    await skein('volume', 'points', '--take');
-    const discarded = ++lastRow;
-    await until('a row is committed', () => postgres.commit(place(), discarded));
-    // The pod returns to the machine of the newer release.
-    const others = HOSTS.filter((host) => host !== own).map((host) => `h${host}`);
-    await kubectl('cordon', ...others);
-    await skein('rewind', '--to', '0s', '--yes');
+  const rewind = async () => skeinOn(await writer(), 'rewind', '--to', '0s', '--yes', '-n', 'default');
+
+  it('gets a point while its copy is on the previous release, but no rewind', async () => {
+    await cluster.kubectlMust(await writer(), ['annotate', 'pvc', '--all', 'volumes.skein.dev/points=true']);
+    await skeinOn(await writer(), 'volume', 'points', '--take', '-n', 'default');
+    await assert.rejects(rewind(), /no project is changed while peer h\d runs 0\.5\.0/);
     await until('the database commits', commit);
-    rewoundRows = acknowledged.length;
-    await kubectl('uncordon', ...others);
-    assert.equal((await postgres.rows(place())).includes(discarded), false);
-    await copied();
   });
 
   it('runs on when the others are upgraded, and its Lease is quiet', async () => {
@@ -149,6 +139,17 @@ function upgradeAndRollBack(claims: number): void {
       MAIN,
     );
     await until('the Lease is quiet', async () => isQuiet(await lease()));
+  });
+
+  it('is rewound once all are upgraded', async () => {
+    await skeinOn(await writer(), 'volume', 'points', '--take', '-n', 'default');
+    const discarded = ++lastRow;
+    await until('a row is committed', () => postgres.commit(place(), discarded));
+    await rewind();
+    await until('the database commits', commit);
+    rewoundRows = acknowledged.length;
+    assert.equal((await postgres.rows(place())).includes(discarded), false);
+    await copied();
   });
 
   it('runs on when all are rolled back, and then fails over', async () => {

@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { pack, type Header } from 'tar-stream';
-import { CRONJOBS, DEPLOYMENTS, PERSISTENTVOLUMECLAIMS, PODS, SECRETS } from '../../../src/api/resource.js';
+import { CRONJOBS, DEPLOYMENTS, NODES, PERSISTENTVOLUMECLAIMS, PODS, SECRETS } from '../../../src/api/resource.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { tarOf } from '../../../src/base/tar.js';
 import { BuildArguments } from '../../../src/cli/compose/build-arguments.js';
@@ -362,6 +362,25 @@ describe("Docker Compose's commands in a cluster", function () {
     assert.deepEqual(await oneOffs(), ['running', 'succeeded']);
     await must('up --remove-orphans');
     assert.deepEqual(await oneOffs(), ['running']);
+  });
+
+  it('changes nothing while a peer runs the previous release, which would leave the operation waiting', async () => {
+    write({ web: { image: 'web:1' } });
+    await must('up');
+    const { client } = stage.cluster;
+    const node = await client.create(NODES, { metadata: { name: 'old' } });
+    try {
+      await client.updateStatus(NODES, {
+        ...node,
+        status: { nodeInfo: { kubeletVersion: 'v1.36.4+skein.0.5.0' } },
+      } as never);
+      for (const command of ['stop', 'restart', 'down'])
+        assert.match((await cli(command)).err, /no project is changed while peer old runs 0\.5\.0: upgrade it/);
+      assert.deepEqual(await running(), ['web']);
+    } finally {
+      await client.delete(NODES, '', 'old');
+    }
+    await must('stop');
   });
 
   it('up --no-recreate scales, and replaces nothing', async () => {

@@ -7,8 +7,8 @@ import { sameJson } from '../../../base/same-json.js';
 import { BACKUPRESTORES } from '../../../api/backups/resources.js';
 import { ApiError, badRequest, isAlreadyExists, isConflict, isNotFound } from '../../../api/errors.js';
 import { keyOf, type Stored } from '../../../api/object.js';
-import { interruptedRewindOf } from '../../../api/previous-release.js';
-import { CONFIGMAPS, CUSTOMRESOURCEDEFINITIONS, NAMESPACES, SECRETS } from '../../../api/resource.js';
+import { interruptedRewindOf, operationRefusal } from '../../../api/previous-release.js';
+import { CONFIGMAPS, CUSTOMRESOURCEDEFINITIONS, NAMESPACES, NODES, SECRETS } from '../../../api/resource.js';
 import {
   OPERATIONS,
   PROJECT_DEFINITION,
@@ -157,6 +157,12 @@ export async function submit(caller: Caller, body: Body): Promise<{ isAccepted: 
   });
 }
 
+async function submitByUser(caller: Caller, body: Body): Promise<{ isAccepted: boolean }> {
+  const tooEarly = operationRefusal((await caller.client.list(NODES, { resourceVersion: '0' })).items);
+  if (tooEarly !== undefined) throw new ApiError(409, 'Conflict', tooEarly);
+  return submit(caller, body);
+}
+
 /** An id that is taken must be this caller's own, or the caller would start an order with another's rights. */
 async function storeRecord({ client, user }: Caller, project: Stored<Project>, id: string, secrets: readonly Secret[]) {
   const [first, ...parts] = secrets;
@@ -248,5 +254,5 @@ export function answer(caller: RoutedCaller, call: Exclude<OperationCall, 'histo
     throw badRequest('the body is not JSON', error);
   }
   if (!isRecord(body)) throw badRequest('the body is no object');
-  return { state, submit, follow, cancel }[call](caller, body);
+  return { state, submit: submitByUser, follow, cancel }[call](caller, body);
 }
