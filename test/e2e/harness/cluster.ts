@@ -241,6 +241,8 @@ interface ClusterOptions {
   readonly agents?: boolean;
   readonly sites?: string;
   readonly runtime?: string;
+  /** The name of the lab, from which its paths and addresses follow. */
+  readonly lab?: string;
   readonly env?: Record<string, string>;
   /** The titles of the problems that the suite leaves behind. If this is given, any other in `skein status` fails the suite. */
   readonly problems?: readonly RegExp[];
@@ -249,9 +251,9 @@ interface ClusterOptions {
 /** Declares set-up and tear-down of a cluster for the enclosing suite; skipped, loudly, where there can be no hosts. */
 export function useCluster(
   count: number,
-  { agents = true, sites, runtime, env, problems }: ClusterOptions = {},
+  { agents = true, sites, runtime, lab, env, problems }: ClusterOptions = {},
 ): Cluster {
-  const cluster = new Cluster(new Lab(runtime));
+  const cluster = new Cluster(new Lab(runtime, lab));
   let failed = false;
   before('hosts and agents are up', async function () {
     this.timeout(180_000);

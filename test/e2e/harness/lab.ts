@@ -43,15 +43,20 @@ function isAlive(pid: number): boolean {
 export class Lab {
   /** Ends the cluster that suites of this process have left running for each other. */
   static vacate: (() => Promise<void>) | undefined;
-  readonly name = process.env['SKEIN_E2E_LAB'] ?? 'e2e';
-  private readonly env = { SKEIN_LAB: this.name };
-  private readonly ownerFile = `/run/skein-lab/${this.name}/owner`;
+  private readonly env;
+  private readonly ownerFile;
   private addresses: readonly string[] = [];
   /** With sites, {@link address} is only where this process reaches a host: the host itself does not know that address. */
   hasSites = false;
 
   /** `runtime` is what agents run pods with: `docker`, `containerd` or `cri`. */
-  constructor(readonly runtime = process.env['SKEIN_E2E_RUNTIME'] ?? 'docker') {}
+  constructor(
+    readonly runtime = process.env['SKEIN_E2E_RUNTIME'] ?? 'docker',
+    readonly name = process.env['SKEIN_E2E_LAB'] ?? 'e2e',
+  ) {
+    this.env = { SKEIN_LAB: name };
+    this.ownerFile = `/run/skein-lab/${name}/owner`;
+  }
 
   /** Starts hosts 1 to `count`; what a crashed run of the same name left goes first. Rejects while another run has them. */
   async up(count: number, ...options: string[]): Promise<void> {

@@ -45,7 +45,8 @@ export const blogFiles = (text: string) => ({
 /** Hosts without agents. `kept()` is a directory for what lies outside of the machines, and is part of a fixture. */
 export function useStoredCluster() {
   const env = { SKEIN_VOLUME_GIGABYTES: '1', SKEIN_VOLUME_TRASH_DAYS: '36500' };
-  const cluster = useCluster(HOSTS.length, { agents: false, runtime: 'docker', env });
+  // The disks hold the paths and addresses of this lab.
+  const cluster = useCluster(HOSTS.length, { agents: false, runtime: 'docker', lab: 'e2e', env });
   const git = useGit(cluster);
   const root = dirname(dirname(cluster.lab.dataDir(1)));
   const kept = (...names: string[]) => join(root, 'kept', ...names);
