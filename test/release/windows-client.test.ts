@@ -68,7 +68,7 @@ describe('the client on Windows', function () {
   it('names the project after its folder, and copies its files', async () => {
     const text = await succeeds('up --dry-run -f compose.yaml -f C:\\shop\\site.yaml');
     assert.match(text, /namespace: shop\n/);
-    assert.match(text, /welcome/);
+    assert.ok(text.includes(`index.html: ${btoa('welcome')}\n`), text);
   });
 
   it('deploys the project, shows it and removes it', async () => {
