@@ -119,9 +119,14 @@ export const savedPathAround = (node: Node | undefined, path: string): string | 
 export const mountsPath = (spec: PodSpec | undefined, path: string): boolean =>
   (spec?.volumes ?? []).some((one) => isWithin(hostPathOf(one) ?? '', path));
 
-/** Whether the pod mounts the path, something inside it, or a directory around it for writing. */
+/** Whether the pod mounts the path, something inside it or a directory around it, for writing. */
+export const writesToPath = (spec: PodSpec | undefined, path: string): boolean =>
+  writtenVolumes(spec)
+    .flatMap((one) => hostPathOf(one) ?? [])
+    .some((written) => isWithin(path, written) || isWithin(written, path));
+
 export const usesPath = (spec: PodSpec | undefined, path: string): boolean =>
-  mountsPath(spec, path) || writtenVolumes(spec).some((one) => one.hostPath && isWithin(path, hostPathOf(one) ?? ''));
+  mountsPath(spec, path) || writesToPath(spec, path);
 
 /** Room for the files, and for what a rehearsal adds to them. */
 export const claimBytesFor = ({ bytes }: SavedPath): number => Math.ceil((1.5 * bytes) / 2 ** 30) * 2 ** 30;

@@ -9,7 +9,14 @@ import { noteWarning } from '../../../api/backups/archive-note.js';
 import type { ArchiveNote } from '../../../api/backups/resources.js';
 import type { BackupName, Manifest, Problem, SavedVolume } from '../../../api/backups/catalog.js';
 import { claimClassifier, objectsOf, type StoredObject } from '../../../api/backups/contents.js';
-import { hostPathsOf, includedPathsOf, isWithin, usesPath, type HostPath } from '../../../api/backups/host-paths.js';
+import {
+  hostPathsOf,
+  includedPathsOf,
+  isWithin,
+  usesPath,
+  writesToPath,
+  type HostPath,
+} from '../../../api/backups/host-paths.js';
 import {
   BackupError,
   BACKUPRESTORES,
@@ -69,7 +76,7 @@ export interface BackupRunDeps {
 const NAMESPACE_VOLUME_HOURS = 12;
 const NAMESPACE_VOLUME_MS = NAMESPACE_VOLUME_HOURS * 3_600_000;
 
-/** `hasCompany`: a pod uses the directory together with other data, which is saved at another instant. */
+/** `hasCompany`: a pod writes to the directory together with other data, which is saved at another instant. */
 const flawOf = (note: ArchiveNote | undefined, hasCompany: boolean) =>
   noteWarning(note) ??
   (note?.wasBusy && hasCompany
@@ -200,7 +207,8 @@ export class BackupRun {
       );
       this.paths.push({ ...wanted, ...part });
       if (note?.hasMounts) this.lack(namespace, `what is mounted inside ${pathText(path)}`);
-      const hasCompany = users.some(
+      const writers = users.filter(({ spec }) => writesToPath(spec, path));
+      const hasCompany = writers.some(
         (pod) =>
           includedPathsOf(pod, acceptedIn(this.accepted, namespace)).some((other) => !isWithin(other, path)) ||
           writtenVolumes(pod.spec).some(({ persistentVolumeClaim }) => persistentVolumeClaim),

@@ -268,6 +268,20 @@ describe('backups of what is not on btrfs', () => {
     assert.deepEqual(outcomes, ['Succeeded 0', 'Incomplete 0', 'Incomplete 1']);
   });
 
+  it('warn of a busy path beside a claim only if one pod writes to both', async () => {
+    seedClaim('data');
+    seedDatabase(mounting(at('/srv/files')));
+    const reader = mounting(CLAIM, at('/srv/files'));
+    Object.assign(reader.containers[0]!.volumeMounts[1]!, { readOnly: true });
+    const warningsBeside = async (name: string, spec: Json) => {
+      h.client.seed(PODS, { metadata: { namespace: 'shop', name }, spec: { ...spec, nodeName: 'a' } });
+      notes = [false, true].map((wasBusy) => ({ wasBusy, hasMounts: false }));
+      return (await backUp()).warnings;
+    };
+    assert.equal(await warningsBeside('reader', reader), undefined);
+    assert.equal(await warningsBeside('writer', mounting(CLAIM, at('/srv/files/inner'))), 1);
+  });
+
   it('are not passed over for an older one that has no warning only because it lacks the path', async () => {
     await backUp();
     seedDatabase(mounting(at('/srv/db')));
