@@ -14,8 +14,8 @@ const FIGURES = [
   ['deploy-30', '30 replicas, kubectl create until rolled out', 'ms'],
   ['deploy-1', 'one replica', 'ms'],
   ['start', 'first start until the node is Ready', 'ms'],
-  ['memory', 'idle memory, without containerd', 'MiB'],
-  ['cpu', 'idle CPU, share of one core', '%'],
+  ['memory', 'idle memory after a minute, without containerd', 'MiB'],
+  ['cpu', 'idle CPU after 45 s, share of one core', '%'],
   ['writes-16', 'ConfigMaps of 2.8 KB, 16 connections', '/s'],
   ['writes-64', 'ConfigMaps of 2.8 KB, 64 connections', '/s'],
 ] as const;
