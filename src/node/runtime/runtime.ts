@@ -406,7 +406,7 @@ export interface Runtime {
   nameImage(id: string, reference: string): Promise<void>;
   /** Reads a `docker save` archive and returns the tags it brought, and the ids of images without any. */
   loadImage(archive: Readable): Promise<readonly string[]>;
-  /** Writes a `docker save` archive. */
+  /** Writes a `docker save` archive. By an id or a digest, it has no tags: they would move where it is loaded. */
   saveImage(reference: string): Promise<Readable>;
 }
 

@@ -93,6 +93,8 @@ describe('images on containerd', function () {
     await runtime.nameImage(pulled.id, 'other:2');
     assert.deepEqual((await runtime.imageStatus('other:2'))?.tags.toSorted(), [name, 'other:2'].toSorted());
     const archive = await buffer(await runtime.saveImage('other:2'));
+    for (const byContent of [pulled.id, pulled.digests[0]!])
+      assert.deepEqual(await runtime.loadImage(await runtime.saveImage(byContent)), [pulled.id]);
     await runtime.removeImage(pulled.id);
     assert.deepEqual(await runtime.listImages(), []);
     assert.deepEqual(await runtime.loadImage(Readable.from([archive])), ['other:2']);

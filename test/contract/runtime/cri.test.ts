@@ -296,6 +296,9 @@ describe('the cri runtime', function () {
     const { tags, digests, user } = (await runtime.listImages()).find((image) => image.id === id)!;
     assert.deepEqual([tags, digests, user], [['own:1', 'example.test/other:2'], [], '7:8']);
     const archive = await buffer(await runtime.saveImage('example.test/other:2'));
+    await runtime.nameImage(id, `own:1@${id}`);
+    for (const byContent of [id, `own:1@${id}`])
+      assert.deepEqual(await runtime.loadImage(await runtime.saveImage(byContent)), [id]);
     await runtime.removeImage(id);
     assert.deepEqual([await runtime.imageStatus(id), await blobs()], [undefined, before]);
 

@@ -4,6 +4,7 @@ import { mkdtemp, readdir, readlink, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { ImageCollector } from '../../../src/node/images/image-collector.js';
@@ -209,6 +210,31 @@ describe('images on a docker engine', function () {
     try {
       await assert.rejects(images.load(Readable.from([archive])), RuntimeError);
       assert.equal(await images.status('hollow:1'), undefined);
+    } finally {
+      await host.stop();
+    }
+  });
+
+  it('are passed on by a digest that a peer has sent them by, without their tags', async function () {
+    const host = await findOrStartDocker();
+    if ('unavailable' in host) this.skip();
+    const images = new DockerImages(new DockerEngine(systemClock, { host: host.dockerHost }), systemClock);
+    try {
+      await ensureBusybox(host.dockerHost, 'passed:1');
+      const { id } = (await images.status('passed:1'))!;
+      const pinned = `passed:1@sha256:${'7'.repeat(64)}`;
+      await images.name(id, pinned);
+      const archive = await buffer(await images.save(pinned));
+      await images.remove(id);
+      assert.deepEqual(await images.load(Readable.from([archive])), [id]);
+      assert.deepEqual((await images.status(id))?.tags, []);
+      await images.remove(id);
+
+      async function* broken() {
+        yield archive.subarray(0, 5000);
+        throw new Error('aborted');
+      }
+      await assert.rejects(images.load(Readable.from(broken())), { code: 'ERR_RUNTIME', message: /archive broke off/ });
     } finally {
       await host.stop();
     }

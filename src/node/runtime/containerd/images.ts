@@ -18,7 +18,7 @@ import {
   type Manifest,
   type WholeImage,
 } from './manifests.js';
-import { fullName, parseReference, shortName } from './references.js';
+import { fullName, parseReference, savedTags, shortName } from './references.js';
 import type { Credentials } from './registry/client.js';
 import type { Downloader, RegistrySettings } from './registry/download.js';
 import { SNAPSHOTTER, unpack } from './unpacking.js';
@@ -157,10 +157,8 @@ export class ContainerdImages {
   async save(reference: string): Promise<Readable> {
     const found = await this.find(reference);
     if (!found) throw new RuntimeError('ERR_IMAGE_MISSING', `No such image: ${reference}`);
-    const { tags } = await this.imageOf(found.id, found.image);
-    const wanted = reference.startsWith('sha256:') ? tags : [shortName(fullName(parseReference(reference)))];
     return writeArchive(this.content, {
-      names: wanted.filter((name) => !name.includes('@')),
+      names: savedTags(reference),
       manifest: found.image.manifest,
     });
   }

@@ -47,3 +47,7 @@ export function shortName(full: string): string {
   if (full.startsWith(LIBRARY)) return full.slice(LIBRARY.length);
   return full.startsWith(HUB) ? full.slice(HUB.length) : full;
 }
+
+/** The tags in the archive of an image that is saved by this reference. */
+export const savedTags = (reference: string): string[] =>
+  /^sha256:|@/.test(reference) ? [] : [shortName(fullName(parseReference(reference)))];

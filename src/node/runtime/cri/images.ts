@@ -7,7 +7,7 @@ import type { Readable } from 'node:stream';
 import { imageSettingsOf, type ImageSettings } from '../../../api/skein/image-settings.js';
 import { errorText } from '../../../base/log.js';
 import { isDigest, ownPlatform } from '../containerd/manifests.js';
-import { fullName, parseReference, shortName } from '../containerd/references.js';
+import { fullName, parseReference, savedTags, shortName } from '../containerd/references.js';
 import { RuntimeError, type Image } from '../runtime.js';
 import { CRI, type CriImage } from './api.js';
 import { unlessGone, type CriClient } from './client.js';
@@ -133,17 +133,13 @@ export class CriImages {
   }
 
   async save(reference: string): Promise<Readable> {
-    const { id, tags } = await this.need(reference);
+    const { id } = await this.need(reference);
     const stored = (await this.store.index()).images.get(id);
     if (!stored) {
       const text = `a CRI runtime cannot export the image "${reference}": share it with \`skein image push\``;
       throw new RuntimeError('ERR_RUNTIME', text);
     }
-    const names = isDigest(reference) ? tags : [shortName(nameOf(reference))];
-    return this.store.save(
-      stored,
-      names.filter((name) => !name.includes('@')),
-    );
+    return this.store.save(stored, savedTags(reference));
   }
 
   async name(id: string, reference: string): Promise<void> {

@@ -194,13 +194,15 @@ export class DockerImages {
   }
 
   async load(archive: Readable): Promise<readonly string[]> {
-    const stream = await this.engine.call(
-      (docker, cancellable) => docker.loadImage(archive, { quiet: true, ...cancellable }),
-      {
+    const stream = await this.engine
+      .call((docker, cancellable) => docker.loadImage(archive, { quiet: true, ...cancellable }), {
         // The sender bounds how long reading the archive takes; this limit is for an engine that hangs.
         extraTimeMs: 30 * 60_000,
-      },
-    );
+      })
+      .catch((error: unknown) => {
+        if (!archive.errored || archive.errored !== (error as Error).cause) throw error;
+        throw new RuntimeError('ERR_RUNTIME', 'the archive broke off', { cause: archive.errored });
+      });
     const tags: string[] = [];
     const lines = await finish(stream, 'ERR_RUNTIME');
     this.changed();
@@ -226,8 +228,10 @@ export class DockerImages {
     this.changed();
   }
 
-  save(reference: string): Promise<Readable> {
-    return this.engine.call(async (docker) => (await docker.getImage(encodeReference(reference)).get()) as Readable, {
+  async save(reference: string): Promise<Readable> {
+    // The engine does not know a reference for which only a tag of ours stands.
+    const name = (await this.inspect(reference)) ? reference : ((await this.status(reference))?.id ?? reference);
+    return this.engine.call(async (docker) => (await docker.getImage(encodeReference(name)).get()) as Readable, {
       code: 'ERR_IMAGE_MISSING',
       extraTimeMs: SAVE_MS,
     });
