@@ -8,7 +8,7 @@ import { HeldWorkloads } from '../../api/backups/held-workloads.js';
 import { BACKUPSCHEDULES, type BackupSchedule, type RestoredClaim } from '../../api/backups/resources.js';
 import { unboundClaim } from '../../api/backups/restored-claims.js';
 import { controllerOf, keyOf, type KubeObject } from '../../api/object.js';
-import { LEASES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
+import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, SERVICES } from '../../api/resource.js';
 import { ANNOTATION, SKEIN_DRIVER, writeLeaseName } from '../../api/storage/claims.js';
 import {
   VOLUMESNAPSHOTCONTENTS,
@@ -16,7 +16,8 @@ import {
   type VolumeSnapshot,
   type VolumeSnapshotContent,
 } from '../../api/storage/snapshots.js';
-import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
+import type { Node, PersistentVolume, PersistentVolumeClaim, Pod, Service } from '../../api/types/core-v1.js';
+import { withScopeReopened } from '../../control/controllers/loadbalancer/scope.js';
 import { isPodActive } from '../../control/controllers/pod-state.js';
 
 const OF_MACHINES = new Set([
@@ -31,7 +32,7 @@ const OF_MACHINES = new Set([
 
 /** The objects that {@link NewMachines} must know beforehand. */
 export const isContext = (stored: StoredObject): boolean =>
-  isOf(stored, PERSISTENTVOLUMES) || isOf(stored, VOLUMESNAPSHOTCONTENTS);
+  isOf(stored, PERSISTENTVOLUMES) || isOf(stored, VOLUMESNAPSHOTCONTENTS) || isOf(stored, NODES);
 
 export class NewMachines {
   /** The claims that get data, and those whose data the backup lacks; filled by {@link rewrite}. */
@@ -44,6 +45,7 @@ export class NewMachines {
   private readonly ownVolumes;
   private readonly ownSnapshots;
   private readonly leases;
+  private readonly nodes;
 
   constructor(
     context: readonly StoredObject[],
@@ -56,6 +58,7 @@ export class NewMachines {
     const volumes = objectsOf<PersistentVolume>(context, PERSISTENTVOLUMES);
     const contents = objectsOf<VolumeSnapshotContent>(context, VOLUMESNAPSHOTCONTENTS);
     const nameOf = ({ metadata }: KubeObject) => metadata.name ?? '';
+    this.nodes = objectsOf<Node>(context, NODES);
     this.dataOf = claimClassifier(volumes);
     this.saved = new Map(manifest.volumes.map((one) => [`${one.namespace}/${one.claim}`, one]));
     this.ownVolumes = new Set(volumes.filter(({ spec }) => spec?.csi?.driver === SKEIN_DRIVER).map(nameOf));
@@ -73,6 +76,7 @@ export class NewMachines {
       const pod = unscheduled(object as Pod);
       return pod && this.workloads.rewrite({ ...stored, object: pod });
     }
+    if (isOf(stored, SERVICES)) return withScopeReopened(object as Service, this.nodes);
     if (isOf(stored, PERSISTENTVOLUMECLAIMS)) return this.claim(object as PersistentVolumeClaim);
     if (isOf(stored, PERSISTENTVOLUMES)) return unless(this.ownVolumes.has(name));
     if (isOf(stored, LEASES)) return unless(namespace === 'kube-node-lease' || this.leases.has(keyOf(object)));

@@ -3,14 +3,21 @@
  *
  * One machine is chosen once, and the others of its network follow it. Where the pods run later, and which machines
  * join elsewhere, changes nothing. If that machine leaves, another recorded one takes its place. If all have left, the
- * record stays, and no node opens the ports.
+ * record stays, and no node opens the ports. Only a restore onto new machines lets them be chosen again.
  */
 import { internalIps } from '../../../api/cloud-nodes.js';
 import type { Stored } from '../../../api/object.js';
 import { selectable, selectsNodes } from '../../../api/placement/node-rules.js';
 import { isUpstreamKubelet } from '../../../api/skein/node-kinds.js';
 import { hasPublicAddress, networkOf } from '../../../api/skein/node-lans.js';
-import { entryOf, isSameMachine, PUBLISHED_FROM, scopeConditionOf, scopeOf } from '../../../api/skein/port-scope.js';
+import {
+  entryOf,
+  isSameMachine,
+  opensPorts,
+  PUBLISHED_FROM,
+  scopeConditionOf,
+  scopeOf,
+} from '../../../api/skein/port-scope.js';
 import type { Node, Pod, Service } from '../../../api/types/core-v1.js';
 import { compareText } from '../../../base/text-order.js';
 
@@ -18,8 +25,8 @@ import { compareText } from '../../../base/text-order.js';
 const MAX_NODES = 120;
 
 export interface Scope {
-  /** A choice is provisional until a pod shows where the service may run. */
-  readonly reason: 'Recorded' | 'Provisional';
+  /** A choice is provisional until a pod shows where the service may run. `Private` is too, and excludes public ones. */
+  readonly reason: 'Recorded' | 'Provisional' | 'Private';
   readonly entries: readonly string[];
 }
 
@@ -72,12 +79,24 @@ export function planScope(service: Service, all: readonly Stored<Node>[], pods: 
   const nodes = all.toSorted((a, b) => compareText(ageOf(a), ageOf(b)));
   const reason = scopeConditionOf(service)?.reason;
   if (reason === undefined && isServed(service) && pods.length === 0) return undefined;
-  const first = reason === 'Recorded' ? recordedIn(service, nodes) : choose(service, nodes, pods);
+  const isPrivate = reason === 'Private';
+  const allowed = nodes.filter((node) => !isPrivate || !hasPublicAddress(node));
+  const first = reason === 'Recorded' ? recordedIn(service, nodes) : choose(service, allowed, pods);
   if (!first) return undefined;
   const network = networkOf(first);
-  const others = nodes.filter((node) => node !== first && network !== undefined && networkOf(node) === network);
+  const others = allowed.filter((node) => node !== first && network !== undefined && networkOf(node) === network);
   return {
-    reason: reason === 'Recorded' || pods.length > 0 ? 'Recorded' : 'Provisional',
+    reason: reason === 'Recorded' || pods.length > 0 ? 'Recorded' : isPrivate ? 'Private' : 'Provisional',
     entries: [first, ...others].slice(0, MAX_NODES).map(entryOf),
   };
+}
+
+/** The Service for a cluster in which the `former` nodes are gone. Ports that no public address had do not get one. */
+export function withScopeReopened(service: Service, former: readonly Node[]): Service {
+  const present = scopeConditionOf(service);
+  if (!present) return service;
+  const wasPublic = former.some((node) => hasPublicAddress(node) && opensPorts(service, entryOf(node)));
+  const reason: Scope['reason'] = wasPublic ? 'Provisional' : 'Private';
+  const conditions = (service.status?.conditions ?? []).map((one) => (one === present ? { ...one, reason } : one));
+  return { ...service, status: { ...service.status, conditions } };
 }

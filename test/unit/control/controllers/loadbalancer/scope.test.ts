@@ -1,5 +1,6 @@
 /** The nodes that open the published ports of Compose. */
 import assert from 'node:assert/strict';
+import { isContext, NewMachines } from '../../../../../src/admin/offline/new-machines.js';
 import { EVENTS, NODES, PODS, SERVICES } from '../../../../../src/api/resource.js';
 import { entryOf, opensPorts, scopeNamesOf } from '../../../../../src/api/skein/port-scope.js';
 import { requireNetwork } from '../../../../../src/base/ip-address.js';
@@ -11,6 +12,7 @@ import { harness, type Harness } from '../harness.js';
 
 const HOME = 'a 192.168.1.0/24';
 const [SERVER, FIRST, SECOND] = ['198.51.100.18', '192.168.1.10', '192.168.1.11'];
+const RENTED = '198.51.100.34';
 const HOSTNAME = 'kubernetes.io/hostname';
 
 const nodeOf = (name: string, address: string, network?: string, machineID = name): Json => ({
@@ -115,6 +117,35 @@ describe('the scope of published ports', () => {
     await leave('neighbour');
     await join('neighbour', SECOND, HOME);
     assert.deepEqual(await addresses(), [SECOND]);
+  });
+
+  async function restoreOntoNewMachines(): Promise<void> {
+    const { items } = await h.client.list(NODES);
+    const context = items.map((object) => ({ group: '', resource: 'nodes', object })).filter(isContext);
+    const machines = new NewMachines(context, { volumes: [] } as Json, 'restore', () => 'uid');
+    const restored: Json = machines.rewrite({ group: '', resource: 'services', object: await service() });
+    for (const { metadata } of (await h.client.list(PODS)).items) await h.client.delete(PODS, 'shop', metadata.name);
+    for (const { metadata } of items) await leave(metadata.name);
+    await h.client.updateStatus(SERVICES, { ...(await service()), status: restored.status });
+    await join('rented', RENTED, 'c 198.51.100.32/28');
+  }
+
+  it('is chosen again after a restore onto new machines, but a private one does not become public', async () => {
+    await run('home');
+    await publish();
+    await restoreOntoNewMachines();
+    assert.deepEqual(await addresses(), []);
+    await join('new', SECOND, 'd 192.168.1.0/24');
+    assert.deepEqual(await addresses(), [SECOND]);
+    await run('rented', { nodeSelector: { [HOSTNAME]: 'rented' } });
+    assert.deepEqual(await addresses(), [SECOND]);
+  });
+
+  it('may be public after a restore if it was', async () => {
+    await run('server');
+    await publish({ 'skein.dev/published-from': 'server' });
+    await restoreOntoNewMachines();
+    assert.deepEqual(await addresses(), [RENTED]);
   });
 });
 
