@@ -78,7 +78,11 @@ describe('a year of chores', function () {
     );
 
   async function assertData(): Promise<void> {
-    await until('both services are ready', async () => (await pods()).filter(holds('Ready')).length === 2);
+    await until('both services are ready', async () => {
+      const all = await pods();
+      assert.equal(all.filter(holds('Ready')).length, 2, JSON.stringify(all.map(({ status }) => status)));
+      return true;
+    });
     assert.equal(Number(await follow('Count the rows')), rows);
     assert.equal(await shell('skein exec web cat /uploads/index.html'), 'hello\n');
   }
@@ -95,11 +99,11 @@ describe('a year of chores', function () {
       return true;
     });
 
+  const docker = (host: number, ...words: string[]) =>
+    must('docker', ['--host', cluster.lab.dockerHost(host), ...words], { timeoutMs: PATIENCE_MS });
   async function install(host: number): Promise<void> {
-    const change = `ENTRYPOINT ${JSON.stringify(['bash', '-ec', ENTRYPOINT])}`;
-    const words = ['docker', 'import', '-c', change, '-c', 'ENV PATH=/usr/sbin:/usr/bin:/bin', image, 'postgres:17'];
-    const { code, stderr } = await cluster.lab.exec(host, words, { timeoutMs: PATIENCE_MS });
-    assert.equal(code, 0, stderr);
+    // Services run by digest, so every host needs the very image that the first had, as a registry would send it.
+    await docker(host, 'load', '-i', image);
     await cluster.agent(host).start(...(host === here ? [] : ['--join', await cluster.agent(here).createToken()]));
     await until(`h${host} is ready`, async () =>
       (await list('/api/v1/nodes')).filter(holds('Ready')).some(({ metadata }) => metadata.name === `h${host}`),
@@ -130,10 +134,14 @@ describe('a year of chores', function () {
   before(async () => {
     folder = await mkdtemp(join(tmpdir(), 'skein-year-'));
     const whole = (await must(join(ROOT, 'test/database/image'), [], { timeoutMs: 2 * PATIENCE_MS })).trim();
-    // Five hosts import the image, and half of it is a compiler that no query here needs.
-    image = join(folder, 'postgres.tar');
+    // Five hosts load the image, and half of it is a compiler that no query here needs.
+    const root = join(folder, 'root.tar');
     const slim = `tar --delete --wildcards '*/libLLVM*' '*/libz3*' '*/bitcode' '*/CORE' ./usr/share/i18n <"$0" >"$1"`;
-    await must('sh', ['-c', slim, whole, image], { timeoutMs: PATIENCE_MS });
+    await must('sh', ['-c', slim, whole, root], { timeoutMs: PATIENCE_MS });
+    const change = `ENTRYPOINT ${JSON.stringify(['bash', '-ec', ENTRYPOINT])}`;
+    await docker(1, 'import', '-c', change, '-c', 'ENV PATH=/usr/sbin:/usr/bin:/bin', root, 'postgres:17');
+    image = join(folder, 'postgres.tar');
+    await docker(1, 'save', '-o', image, 'postgres:17');
     const [, address] = /src (\S+)/.exec(await must('ip', ['route', 'get', cluster.lab.address(1)])) ?? [];
     server = await sftpServer(join(folder, 'server'), address);
     await mkdir(join(folder, 'shop'));
@@ -189,7 +197,9 @@ describe('a year of chores', function () {
     await shell('skein backup run');
     await hasCopy();
     await switchOff(dead);
-    await until('its death is known', async () => (await problems()).some(({ rule }) => rule === 'MajorityLost'));
+    await until('its death is known', async () =>
+      (await problems()).some(({ rule, cause }) => rule === 'MajorityLost' && cause.includes(`lacks h${dead}`)),
+    );
     const removal = await shell(printed(await follow('Replace a dead machine'), 'skein peer remove'));
     await movePath(removal, here);
     await install(4);

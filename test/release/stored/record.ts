@@ -1,7 +1,7 @@
 /**
  * Makes a fixture of `test/fixtures/clusters` with the build of a release, as root:
  *
- *   SKEIN_RELEASE_COMMIT=f9b29492 SKEIN_PROGRAM=UNPACKED/bundle/cli/main.js npx mocha test/release/stored/record.ts
+ *   SKEIN_RELEASE_COMMIT=COMMIT SKEIN_PROGRAM=UNPACKED/bundle/cli/main.js npx mocha test/release/stored/record.ts
  */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
@@ -51,7 +51,7 @@ describe(`a cluster of the release ${COMMIT}`, function () {
     await skein('backup', 'schedule', '--to', backups().place.url, ...backups().flags);
     await skein('backup', 'run');
     await cp(backups().directory, kept('repository'), { recursive: true });
-    await skein('backup', '-o', kept('objects.backup'));
+    await skein('backup', '-o', kept('objects.backup'), '--objects-only', '--clear-text');
 
     const clone = await git.server.create('blog');
     const commit = await clone.push(blogFiles('one'));
