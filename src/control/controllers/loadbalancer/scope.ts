@@ -25,7 +25,7 @@ import { compareText } from '../../../base/text-order.js';
 const MAX_NODES = 120;
 
 export interface Scope {
-  /** A choice is provisional until a pod shows where the service may run. `Private` is too, and excludes public ones. */
+  /** A choice is provisional until a pod shows where the service may run. So is `Private`, among private nodes. */
   readonly reason: 'Recorded' | 'Provisional' | 'Private';
   readonly entries: readonly string[];
 }
