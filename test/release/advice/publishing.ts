@@ -53,7 +53,9 @@ export const publishing: Suite = {
       provoke: `skein git remove home --yes; ${app()}${ROLLED_OUT}
         ufw allow 6443,7443,10250/tcp; ufw allow 8472/udp; ufw --force enable
         kubectl expose deployment app --port 5432 --type LoadBalancer`,
-      expect: { NodeFirewallClosesPorts: [/ufw closes 5432\/tcp \(default\/app/, /`ufw allow 5432\/tcp`/] },
+      expect: {
+        NodeFirewallClosesPorts: [/ufw closes 5432\/tcp \(default\/app.*`ufw allow 5432\/tcp`/, /Open them there/],
+      },
       fix: 'ufw allow 5432/tcp',
     },
     {

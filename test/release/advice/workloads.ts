@@ -101,7 +101,7 @@ export const workloads: Suite = {
     ),
     mistake(
       'a service names a machine that is gone',
-      `${up('gone')} --timeout 10s || true`,
+      `${up('h1')}\n${up('gone')} --timeout 10s --no-rollback || true`,
       /tied to the machine gone/,
       /Name another machine/,
       up('h1'),

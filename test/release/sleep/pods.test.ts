@@ -7,6 +7,7 @@ import { basename, dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { isReady } from '../../../src/api/readiness.js';
 import { isSleeping, SLEEP_AFTER } from '../../../src/api/skein/sleep.js';
+import { PROBE_SOURCE } from '../../../src/features/sleep/rules.js';
 import { useCluster } from '../../e2e/harness/cluster.js';
 import { must } from '../../e2e/harness/command.js';
 import { useProject } from '../../e2e/harness/compose.js';
@@ -217,13 +218,12 @@ describe('sleeping pods on a real host', function () {
   it("outlasts the agent's restart, and answers a client that came meanwhile", async () => {
     await pods.asleep('restart', 'reboot');
     await cluster.agent(1).stop();
-    assert.match(await onHost('iptables-save', '-t', 'mangle'), /--datestop/);
+    assert.match(await onHost('iptables-save', '-t', 'mangle'), /-A SKEIN-SLEEP .* -j NFQUEUE/);
     const answer = get('restart');
     await cluster.agent(1).start();
     assert.match(await answer, /^restart /);
     await cluster.allReady();
     assert.ok(isSleeping(await pods.status('reboot')));
-    await until('no rule expires', async () => !(await onHost('iptables-save', '-t', 'mangle')).includes('--datestop'));
   });
 
   it('outlasts a reboot', async () => {
@@ -252,6 +252,7 @@ describe('sleeping pods on a real host', function () {
   it('leaves nothing on the machine after the last such pod', async () => {
     await kubectl('delete', 'deployments,pods', '--all', '--all-namespaces', '--wait=false');
     await until('its directory is gone', () => !existsSync(join(cluster.agent(1).dataDir, 'sleep')));
-    assert.doesNotMatch(await onHost('sh', '-c', 'iptables-save; ip6tables-save; ip address'), /SKEIN-SLEEP|169\.254/);
+    const state = await onHost('sh', '-c', 'iptables-save; ip6tables-save; ip address');
+    for (const trace of ['SKEIN-SLEEP', PROBE_SOURCE]) assert.ok(!state.includes(trace), state);
   });
 });
