@@ -214,11 +214,11 @@ export class PodWorker {
       else if (wasAskedToStop(podState.sleep, container.id)) read.push({ ...container, reason: SLEEPING });
       else {
         const isExcused = await this.isExcused(pod, container);
-        const hasNoBackoff = isExcused || endedBefore.includes(container.id);
+        const endedWithEngine = container.finishedAtMs < era.engineStartedAtMs;
+        const hasNoBackoff = isExcused || endedWithEngine || endedBefore.includes(container.id);
         const annotations = hasNoBackoff ? { ...container.annotations, [NOTE.backoffMs]: '0' } : container.annotations;
         const hasSandbox = sandboxes.some(({ id, state }) => id === container.sandboxId && state === 'ready');
-        const isInterrupted =
-          container.finishedAtMs < era.engineStartedAtMs || podState.interrupted?.includes(container.id);
+        const isInterrupted = endedWithEngine || podState.interrupted?.includes(container.id);
         const message = (await this.messageOf(container)) || (isInterrupted ? STOPPED_WITH_NODE : '');
         const exited = { ...container, annotations, message };
         read.push(withFinish(pod, exited, hasSandbox && !isExcused, era));

@@ -146,6 +146,18 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
       assert.equal(podProblem(pod(), [], clock.nowMs()), undefined);
     });
 
+    it('does not back off for restarts of the engine', async () => {
+      await annotated({});
+      for (let restarts = 1; restarts <= 3; restarts++) {
+        runtime.crash(statusOf().containerID!.replace('fake://', ''));
+        await pass(1);
+        Object.assign(features, { startedAtMs: clock.nowMs() });
+        // As after a new connection to the engine, the pod is looked at again.
+        await change({ terminationGracePeriodSeconds: restarts });
+        assert.deepEqual([statusOf().restartCount, Boolean(statusOf().state?.running)], [restarts, true]);
+      }
+    });
+
     it('leaves a container stopped when its restarts are used up, and counts again after a reboot', async () => {
       programs = () => ({ exitAfterMs: 1_000, exitCode: 3 });
       await annotated({ 'skein.dev/restart': 'on-failure', 'skein.dev/max-restarts': '2' });
