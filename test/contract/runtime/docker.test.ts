@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { mkdtemp, readdir, readlink, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, readlink, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -12,13 +12,14 @@ import { DockerRuntime } from '../../../src/node/runtime/docker/docker-runtime.j
 import { DockerEngine } from '../../../src/node/runtime/docker/engine.js';
 import { DockerImages } from '../../../src/node/runtime/docker/images.js';
 import { PLAIN_ENGINE, type EngineFeatures } from '../../../src/node/runtime/docker/features.js';
-import { BUSYBOX_IMAGE, ensureBusybox, findOrStartDocker } from '../../simulator/docker-host.js';
+import { BUSYBOX_IMAGE, ensureBusybox, findOrStartDocker, startDockerd } from '../../simulator/docker-host.js';
 import {
   RuntimeError,
   type ContainerConfig,
   type Sandbox,
   type SandboxConfig,
 } from '../../../src/node/runtime/runtime.js';
+import { eventually } from '../../support/eventually.js';
 import { NO_NETWORK, tarOf } from './fixtures.js';
 import { runtimeContract } from './runtime-contract.js';
 
@@ -183,6 +184,35 @@ describe('docker sandboxes with a pod network', function () {
       left.filter((file) => file.endsWith('.hostname')),
       [],
     );
+  });
+});
+
+describe('a docker engine that shuts down', function () {
+  this.timeout(60_000);
+
+  it('starts no container, which would outlive it', async function () {
+    if (process.getuid?.() !== 0) this.skip();
+    const directory = await mkdtemp(join(tmpdir(), 'skein-docker-'));
+    const host = await startDockerd({ directory });
+    try {
+      await ensureBusybox(host.dockerHost);
+      const connect = () => new DockerEngine(systemClock, { host: host.dockerHost });
+      const engine = connect();
+      const deaf = { Image: BUSYBOX_IMAGE, Cmd: ['sleep', '20'], StopTimeout: 3, NetworkDisabled: true };
+      const create = async () => (await engine.call((docker) => docker.createContainer(deaf))).id;
+      const [slow, late] = [await create(), await create()];
+      await engine.startContainer(slow);
+
+      process.kill(Number(await readFile(join(directory, 'docker.pid'), 'utf8')), 'SIGTERM');
+      const refuses = () =>
+        connect()
+          .version()
+          .then(() => undefined, Boolean);
+      await eventually('it accepts no connection', 10_000, refuses);
+      await assert.rejects(engine.startContainer(late), { code: 'ERR_RUNTIME_UNREACHABLE' });
+    } finally {
+      await host.stop();
+    }
   });
 });
 

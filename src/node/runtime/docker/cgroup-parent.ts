@@ -37,7 +37,7 @@ export async function findCgroupParent(
   const body = { Image: image, Entrypoint: ['/pause'], NetworkDisabled: true, HostConfig };
   await engine.dial({ method: 'POST', path: '/containers/create', query: { name }, body, answer: 'json' });
   try {
-    await engine.call((docker, cancellable) => docker.getContainer(name).start(cancellable));
+    await engine.startContainer(name);
     return await parentOf(await inspectContainer(engine, name));
   } finally {
     await remove().catch(() => undefined);

@@ -62,11 +62,9 @@ export class EngineContainers {
 
   async start(id: string, code: RuntimeErrorCode): Promise<void> {
     try {
-      await this.engine
-        .call((docker, cancellable) => docker.getContainer(id).start(cancellable), { code })
-        .catch((error: unknown) => {
-          if (statusOf(error) !== NOT_MODIFIED) throw error;
-        });
+      await this.engine.startContainer(id, { code }).catch((error: unknown) => {
+        if (statusOf(error) !== NOT_MODIFIED) throw error;
+      });
       this.inspections.tell(id, 'running');
     } catch (error) {
       // A failed start changes the exit code but not the state.

@@ -57,8 +57,11 @@ const MAX_IDLE_MS = 60_000;
 class EngineAgent extends Agent {
   private readonly idleSinceMs = new WeakMap<object, number>();
 
-  constructor(private readonly clock: Clock) {
-    super({ keepAlive: true, maxFreeSockets: MAX_IDLE_CONNECTIONS });
+  constructor(
+    private readonly clock: Clock,
+    keepAlive = true,
+  ) {
+    super({ keepAlive, maxFreeSockets: MAX_IDLE_CONNECTIONS });
     this.on('free', (socket: object) => this.idleSinceMs.set(socket, clock.monotonicMs()));
   }
 
@@ -73,10 +76,17 @@ class EngineAgent extends Agent {
   }
 }
 
+interface Session {
+  readonly docker: Docker;
+  /** Opens a connection for each call. */
+  readonly unpooled: Docker;
+  readonly minor: number;
+}
+
 export class DockerEngine {
   private readonly settings: Docker.DockerOptions & { readonly agent: EngineAgent };
   /** Negotiated again after the engine was unreachable: another one may answer then. */
-  private session: Promise<{ readonly docker: Docker; readonly minor: number }> | undefined;
+  private session: Promise<Session> | undefined;
 
   constructor(
     readonly clock: Clock,
@@ -87,7 +97,19 @@ export class DockerEngine {
   }
 
   async call<T>(request: EngineRequest<T>, options: CallOptions = {}): Promise<T> {
-    const { docker } = await this.connect();
+    return this.callBy((await this.connect()).docker, request, options);
+  }
+
+  /**
+   * An engine that shuts down accepts no connection, but still serves open ones. A container that it starts then
+   * outlives it, unknown to the next engine, and would write to its volumes beside its replacement.
+   */
+  async startContainer(id: string, options: CallOptions = {}): Promise<void> {
+    const start: EngineRequest<unknown> = (docker, cancellable) => docker.getContainer(id).start(cancellable);
+    await this.callBy((await this.connect()).unpooled, start, options);
+  }
+
+  private async callBy<T>(docker: Docker, request: EngineRequest<T>, options: CallOptions): Promise<T> {
     try {
       return await this.send(docker, request, options);
     } catch (error) {
@@ -125,7 +147,7 @@ export class DockerEngine {
     return (await this.connect()).minor;
   }
 
-  private async connect(): Promise<{ readonly docker: Docker; readonly minor: number }> {
+  private async connect(): Promise<Session> {
     const session = (this.session ??= this.negotiate());
     try {
       return await session;
@@ -135,11 +157,13 @@ export class DockerEngine {
     }
   }
 
-  private async negotiate(): Promise<{ readonly docker: Docker; readonly minor: number }> {
+  private async negotiate(): Promise<Session> {
     const seen = await this.send(new Docker(this.settings), (docker) => docker.version(), {});
     const minorOf = (version = '') => Number(version.split('.')[1]) || 0;
     const minor = Math.max(minorOf(seen.MinAPIVersion), Math.min(minorOf(seen.ApiVersion), NEWEST_API_MINOR));
-    return { docker: new Docker({ ...this.settings, version: `v1.${minor}` }), minor };
+    const settings = { ...this.settings, version: `v1.${minor}` };
+    const unpooled = { ...settings, agent: new EngineAgent(this.clock, false) };
+    return { docker: new Docker(settings), unpooled: new Docker(unpooled), minor };
   }
 
   private async send<T>(docker: Docker, request: EngineRequest<T>, options: CallOptions): Promise<T> {
