@@ -614,6 +614,11 @@ data: { tea: black }`);
     await page.getByText('3 peers, together').waitFor();
     const token = (await cluster.kubectlMust(1, ['create', 'token', 'viewer'])).trim();
     const { page: cutOff } = await browser.page();
+    // This user is on h1's side. A page that reaches the others moves there after one late answer.
+    await cutOff.route(
+      ({ hostname }) => hostname !== cluster.lab.address(1),
+      (route) => route.abort(),
+    );
     await cutOff.goto(`https://${cluster.lab.address(1)}:6443/ui/#token=${token}`);
     await cutOff.getByText('through h1').waitFor();
     await cluster.lab.split('1', '2 3');
