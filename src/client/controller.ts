@@ -43,7 +43,10 @@ export interface ControllerOptions {
    * the first informer of `waitFor` holds under the key.
    */
   readonly subject?: (key: string) => Subject | undefined;
-  /** For a node's controller with one key: what the node reports while the reconcile keeps failing. */
+  /**
+   * For a node's controller with one key: what the node reports while the reconcile keeps failing. Such a controller
+   * goes on while another node is slow in the same work.
+   */
   readonly fault?: NodeFault;
   /** The delays before a failed key is tried again; those of {@link WorkQueue} by default. */
   readonly backoff?: BackoffOptions;
@@ -103,8 +106,9 @@ export class Controller implements Service {
     const seconds = metrics.histogram('skein_controller_reconcile_seconds', 'Duration of one reconcile', {
       labelNames: ['controller'],
     });
+    const ignoresSuspicion = this.options.fault !== undefined;
     return runQueueWorker(this.queue, supervisor, {
-      describe: (key) => ({ component: this.name, key, subject: this.subjectOf(key) }),
+      describe: (key) => ({ component: this.name, key, subject: this.subjectOf(key), ignoresSuspicion }),
       process: async (key) => {
         const began = clock.monotonicMs();
         try {

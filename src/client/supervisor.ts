@@ -22,8 +22,8 @@ export interface WorkItem {
   /** Undefined for work that is not about one object. Such work can only be paused for a while. */
   readonly subject: Subject | undefined;
   /**
-   * Set for work whose result is withdrawn while it is skipped, such as a Service's rules. Another peer's suspicion is
-   * not enough to skip it.
+   * Set for work whose result is withdrawn or goes stale while it is skipped, such as a node's rules and routes.
+   * Another peer's suspicion is not enough to skip it.
    */
   readonly ignoresSuspicion?: boolean;
 }

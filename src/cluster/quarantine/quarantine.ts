@@ -114,7 +114,7 @@ export class Quarantine implements Service {
       this.removed.delete(name);
       return;
     }
-    if (hasExpired(record, clock.nowMs()))
+    if (hasExpired(record, clock.nowMs()) || this.isRefuted(record))
       return tolerating(isNotFound, client.delete(CONFIGMAPS, RECORD_NAMESPACE, name));
     const next = await this.withObjectState(record);
     if (next !== record) {
@@ -125,6 +125,14 @@ export class Quarantine implements Service {
     this.count();
     await this.showEvent(record, this.rules.explain(record, clock.nowMs()).join('; '));
     return { requeueAfterMs: RECHECK_MS };
+  }
+
+  /**
+   * Whether the record suspects this thread of not yielding. The watchdog withdraws it too, but only once, and through
+   * peers that it may not reach. After a restart, the suspicion stands until the conviction is stored.
+   */
+  private isRefuted({ state, node, cause }: QuarantineRecord): boolean {
+    return state === 'suspected' && node === this.node && cause === 'cpu' && this.unpublished.size === 0;
   }
 
   /** The same record if nothing is new about its object. */

@@ -5,6 +5,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import type { KubeObject } from '../../../src/api/object.js';
 import { CONFIGMAPS, EVENTS, PODS } from '../../../src/api/resource.js';
 import type { Pod } from '../../../src/api/types/core-v1.js';
+import { Controller } from '../../../src/client/controller.js';
 import { Informer } from '../../../src/client/informer.js';
 import { unsupervised, type WorkItem } from '../../../src/client/supervisor.js';
 import { IncidentReporter } from '../../../src/cluster/quarantine/incident-reporter.js';
@@ -162,6 +163,41 @@ describe('the quarantine of a peer', () => {
     await clock.advance(1_000);
     assert.deepEqual([quarantine.skips(item(bad)), quarantine.warnings(), reasons()], [false, [], []]);
   });
+
+  it("removes its own node's suspicion, whose withdrawal by the watchdog may be lost", async () => {
+    const work = { component: 'scheduler', key: 'all', subject: undefined };
+    const suspicions = { own: {}, other: { node: 'n2' }, growing: { cause: 'memory' } } as const;
+    for (const [name, change] of Object.entries(suspicions)) {
+      const suspicion = recordOf(work, { name, state: 'suspected', cause: 'cpu', sinceMs: clock.nowMs(), ...change });
+      await client.create(CONFIGMAPS, toConfigMap(suspicion));
+    }
+    await clock.advance(100);
+    const { items } = await client.list(CONFIGMAPS, { namespace: 'kube-system' });
+    assert.deepEqual(items.map(({ metadata }) => metadata.name).toSorted(), ['growing', 'other', record.name]);
+  });
+
+  for (const [state, wanted] of [
+    ['suspected', ['network']],
+    ['quarantined', []],
+  ] as const) {
+    it(`${wanted.length > 0 ? 'keeps up' : 'pauses'} a node's routes and rules if that work is ${state} on another`, async () => {
+      const ran: string[] = [];
+      const supervisor = { ...unsupervised, isQuarantined: (work: WorkItem) => quarantine.skips(work) };
+      const deps = { clock, log: silentLogger, metrics: noMetrics, supervisor };
+      for (const options of [{ name: 'network', fault: 'PodNetworkFailing' }, { name: 'workers' }] as const) {
+        const work = { component: options.name, key: 'all', subject: undefined };
+        await client.create(CONFIGMAPS, toConfigMap(recordOf(work, { state, node: 'n2', sinceMs: clock.nowMs() })));
+        await clock.advance(100);
+        const reconcile = async () => void ran.push(options.name);
+        const controller = new Controller(deps, { ...options, waitFor: [], reconcile });
+        controller.queue.add('all');
+        await controller.start();
+        await clock.advance(100);
+        await controller.stop();
+      }
+      assert.deepEqual(ran, wanted);
+    });
+  }
 
   it('ignores records outside kube-system', async () => {
     const victim = await client.create(PODS, pod('victim'));
