@@ -207,7 +207,12 @@ describe('four databases on a volume with a journal', function () {
       await writer.recover();
       await writer.daemons.unmount(VOLUME);
       for (const entry of await writer.trash.list()) await writer.trash.purge(entry.id);
-      if (cut % 10 === 0) note(`after ${cut} power cuts, ${total.missing} of ${total.commits} commits are missing`);
+      if (cut % 10 !== 0) continue;
+      note(`after ${cut} power cuts, ${total.missing} of ${total.commits} commits are missing`);
+      // btrfs begins to free deleted subvolumes 30 s after the mount, and these machines lose power sooner.
+      for (const { pool } of [writer, copy])
+        for (const what of ['filesystem', 'subvolume'])
+          await must('btrfs', [what, 'sync', pool.mount], { timeoutMs: 120_000 });
     }
     return total;
   }
