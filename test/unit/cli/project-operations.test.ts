@@ -5,6 +5,7 @@ import { BACKUP_DEFINITIONS } from '../../../src/api/backups/definitions.js';
 import { BACKUPRESTORES } from '../../../src/api/backups/resources.js';
 import { isAlreadyExists } from '../../../src/api/errors.js';
 import * as kinds from '../../../src/api/resource.js';
+import { INSPECT_IMAGE } from '../../../src/api/skein/image-settings.js';
 import { PROJECTS } from '../../../src/api/skein/projects.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { seededRandom } from '../../../src/base/random.js';
@@ -482,13 +483,20 @@ describe("a project's operation", function () {
     });
 
     it('refuses the confirmation of a second tab', async () => {
-      const { after } = (await call('rollbackData?to=1&dryRun=true')).find(({ type }) => type === 'plan');
-      const confirmed = call(`rollbackData?to=1&after=${after}`);
-      // The peer has the images inspected before it submits.
-      await until('it is submitted', () => settle().then(async () => (await call('state'))[0].operation.id !== after));
-      assert.equal((await confirmed).at(-1).ok, true);
+      // The peer has the images inspected first, and would wait a minute for a kubelet.
+      async function rollBack(query: string): Promise<Json[]> {
+        let lines: Json[] | undefined;
+        const answered = call(`rollbackData?to=1&${query}`).then((answer) => (lines = answer));
+        await until('it is answered', async () => {
+          if ((await list(PODS)).some(({ metadata }) => metadata.annotations[INSPECT_IMAGE])) await settle();
+          return lines;
+        });
+        return answered;
+      }
+      const { after } = (await rollBack('dryRun=true')).find(({ type }) => type === 'plan');
+      assert.equal((await rollBack(`after=${after}`)).at(-1).ok, true);
       nodes.write('written since');
-      const [refusal, end] = await call(`rollbackData?to=1&after=${after}`);
+      const [refusal, end] = await rollBack(`after=${after}`);
       assert.deepEqual([refusal.text.includes('has changed since this was confirmed'), end.ok], [true, false]);
       assert.equal(await seen(), 'db:1,web on written since');
     });
