@@ -7,6 +7,8 @@ const path = require('node:path');
 const { reporters } = require('mocha');
 const { titlesIn } = require('./selection.cjs');
 
+/** Some tests change the working directory. */
+const ROOT = path.dirname(__dirname);
 const isAllowed = titlesIn('allowed skips');
 const isNotSelected = titlesIn('not selected');
 
@@ -14,7 +16,7 @@ const isNotSelected = titlesIn('not selected');
 function watchFiles(runner) {
   const files = new Map();
   const of = ({ file }) => {
-    const name = path.relative('', file ?? '');
+    const name = file ? path.relative(ROOT, file) : '';
     if (!files.has(name)) files.set(name, { file: name, ms: 0, isComplete: true });
     return files.get(name);
   };

@@ -1,9 +1,10 @@
-// Keeps what a run of scripts/test has noted, and orders files by it.
+// Keeps what a run of scripts/test has noted, and divides files into jobs by it.
 //
 //   notes.mjs keep FOLDER              FOLDER has a folder for each tier; updates dist/record.json for the files that ran whole and passed
-//   notes.mjs longest TIER FILE...     prints the files, the longest first
+//   notes.mjs jobs FILE...             reads lines `TIER FILE`, and prints a line `TIER FILE...` for each job; the named files stay together
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { jobsOf } from './jobs.mjs';
 import { currentRecord, executedIn, LOCAL, writeRecord } from './record.mjs';
 
 const record = currentRecord();
@@ -22,12 +23,15 @@ function keep(folder) {
   writeRecord(LOCAL, record);
 }
 
-function longest(tier, files) {
-  const secondsOf = (file) => record.get(`${tier} ${file}`)?.seconds ?? 0;
-  for (const file of files.toSorted((a, b) => secondsOf(b) - secondsOf(a))) console.log(file);
+function printJobs(keys, together) {
+  const tests = keys.map((key) => {
+    const [tier, file] = key.split(' ');
+    return { tier, file, seconds: record.get(key)?.seconds };
+  });
+  for (const { tier, files } of jobsOf(tests, (file) => together.includes(file))) console.log(tier, ...files);
 }
 
-const [command, first, ...rest] = process.argv.slice(2);
-if (command === 'keep') keep(first);
-else if (command === 'longest') longest(first, rest);
+const [command, ...args] = process.argv.slice(2);
+if (command === 'keep') keep(args[0]);
+else if (command === 'jobs') printJobs(readFileSync(0, 'utf8').split('\n').filter(Boolean), args);
 else throw new Error(`no command ${command}`);
