@@ -212,13 +212,10 @@ class WatchedThread {
   }
 }
 
-/** Node.js can replace its process from 22.15 on. Before that, the service manager has to start a new one. */
 function replaceProcess(log: Logger, isStopping: boolean): void {
   log.error('the agent thread cannot be terminated; ending the process');
-  const { execve } = process as { execve?: (file: string, args: readonly string[], env: NodeJS.ProcessEnv) => never };
   const args = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
-  // Some versions pass no environment by default, and settings such as the data directory may come from it.
-  if (!isStopping) execve?.call(process, process.execPath, args, process.env);
+  if (!isStopping) process.execve?.(process.execPath, args, process.env);
   // `process.exit` would wait for the thread.
   process.kill(process.pid, 'SIGKILL');
 }

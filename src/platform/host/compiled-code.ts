@@ -1,10 +1,10 @@
 /**
- * What Node.js compiled of the program's files, kept for the next start, which takes an eighth less of the CPU. It can
- * do so from 22.8 on; before, nothing happens. Node.js writes each file whole when the process ends, under names of its
- * own version and the user, and passes over what does not fit. A directory that cannot be written is no fault.
+ * What Node.js compiled of the program's files, kept for the next start, which takes an eighth less of the CPU. It
+ * writes each file whole when the process ends, under names of its own version and the user, and passes over what does
+ * not fit. A directory that cannot be written is no fault.
  */
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import * as nodeModule from 'node:module';
+import { enableCompileCache } from 'node:module';
 import { join } from 'node:path';
 
 /** The id of the bundle that this is part of, which is some tens of files; a checkout has none, and thousands. */
@@ -21,8 +21,7 @@ function buildId(): string | undefined {
  * runs; if it does not exist yet, creating it is left to others. The caches of other builds are deleted.
  */
 export function keepCompiledCode(dataDir: string, build: string | undefined = buildId()): void {
-  const { enableCompileCache } = nodeModule as { enableCompileCache?: (directory: string) => unknown };
-  if (!enableCompileCache || !build || !existsSync(dataDir)) return;
+  if (!build || !existsSync(dataDir)) return;
   const directory = join(dataDir, 'compiled');
   try {
     const others = existsSync(directory) ? readdirSync(directory).filter((name) => name !== build) : [];

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
-import * as nodeModule from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -10,7 +9,6 @@ import { promisify } from 'node:util';
 
 const MODULE = fileURLToPath(new URL('../../../../src/platform/host/compiled-code.ts', import.meta.url));
 const SOURCES = new URL('../../../sources.mjs', import.meta.url).href;
-const canKeep = 'enableCompileCache' in nodeModule;
 
 describe('compiled code', function () {
   this.timeout(30_000);
@@ -34,13 +32,12 @@ describe('compiled code', function () {
     assert.deepEqual([stdout, stderr], ['42\n', '']);
   }
 
-  it('is kept for one build at a time, where Node.js can do so', async () => {
+  it('is kept for one build at a time', async () => {
     await mkdir(inDirectory('data'));
     await start('first');
     await start('second');
     await start('second');
-    assert.deepEqual(await readdir(inDirectory('data')), canKeep ? ['compiled'] : []);
-    if (!canKeep) return;
+    assert.deepEqual(await readdir(inDirectory('data')), ['compiled']);
     assert.deepEqual(await readdir(inDirectory('data/compiled')), ['second']);
     const files = await readdir(inDirectory('data/compiled/second'), { recursive: true });
     assert.ok(files.length >= 2, 'a folder of this version of Node.js, with a file');
