@@ -124,6 +124,19 @@ describe('an interrupted deployment', function () {
       await kubectl('-n', 'shop', 'create', 'quota', 'few', `--hard=secrets=${length + 2}`);
       await until(async () => (await get('/api/v1/namespaces/shop/resourcequotas/few')).status.used);
       await write('four');
+      assert.match(await user('up'), /is up/);
+      assert.equal(await versions('shop'), 'four,four');
+
+      // This update needs no Secret but that of its version.
+      const hard = { secrets: String((await secrets('shop')).length) };
+      await kubectl('-n', 'shop', 'patch', 'quota', 'few', '-p', JSON.stringify({ spec: { hard } }));
+      await until(async () => {
+        const { status } = await get('/api/v1/namespaces/shop/resourcequotas/few');
+        return status.hard.secrets === hard.secrets && status.used.secrets === hard.secrets;
+      });
+      const { api, web } = servicesOf('four');
+      const services = { api, web: { ...web, stop_grace_period: '2s' } };
+      await project.write({ 'compose.yaml': composeFile(services, { name: 'shop' }) });
       const text = await user('up');
       assert.match(text, /this version could not be recorded.*exceeded quota/);
       assert.match(text, /is up/);

@@ -208,7 +208,37 @@ describe('the operation of a Compose project on two hosts', function () {
     assert.equal(await state(), 'first\n1\none\nnewer\ndb\nweb\n');
     await must('skein rollback');
     assert.equal(await state(), 'second\n2\ntwo\nnewer\ndb\nsearch\nweb\n');
-    assert.equal((await kubectl('get', 'secrets,rs', '-o', 'name')).match(/notes\.version|version-images/g)?.length, 4);
+    // Each version has a Secret, and a ReplicaSet that keeps its image in the registry.
+    const versions = (await must('skein history')).match(/^\d+ /gm)?.length;
+    const kept = (await kubectl('get', 'secrets,rs', '-o', 'name')).match(/notes\.version|version-images/g)?.length;
+    assert.deepEqual([versions, kept], [6, 12]);
+    await must('skein rollback --to 1');
+    assert.equal(await state(), 'first\n1\none\nnewer\ndb\nweb\n');
+    await must('skein rollback');
+  });
+
+  it('checks the files, copies files and sends a signal', async () => {
+    assert.equal(await must('skein config --quiet'), '');
+    assert.deepEqual((await must('skein config --services')).trim().split('\n').toSorted(), ['db', 'search', 'web']);
+    assert.equal(
+      await must("skein ps --format '{{.Service}} {{.State}}'"),
+      'db running\nsearch running\nweb running\nweb running\n',
+    );
+    await must('skein cp db:/data ./data-copy');
+    assert.equal(await must('md5sum <data-copy/blob'), await must('tar xzOf data.tar.gz ./blob | md5sum'));
+    await project.write({ 'seed.sql': 'select 1;\n' });
+    await must('skein cp ./seed.sql db:/tmp/');
+    assert.equal(await must('skein exec db cat /tmp/seed.sql'), 'select 1;\n');
+    assert.equal((await must('skein kill -s HUP web')).match(/web-/g)?.length, 2);
+  });
+
+  it('runs tests as a project of their own', async () => {
+    const test = "{image: busybox:skein, command: sh -c 'echo tested; exit 3'}";
+    await project.write({ 'checks/compose.yaml': `services: {test: ${test}}\n` });
+    const place = { cwd: join(project.directory, 'checks') };
+    const { code, out } = await type('skein up --exit-code-from test', '', place);
+    assert.deepEqual([code, /\| tested$/m.test(out)], [3, true]);
+    await must('skein down', '', place);
   });
 
   it('leaves only the volume after down', async () => {
