@@ -30,12 +30,12 @@ describe('what the containers of Compose projects see', function () {
   const caseOf = (name: string) => readFile(join(ROOT, `test/fixtures/compose/cases/${name}.yaml`), 'utf8');
 
   /** Resolves with the warnings. `text` is the case of that name by default. */
-  async function up(name: string, override: object = {}, text?: string): Promise<string> {
+  async function up(name: string, override: object = {}, text?: string, ...flags: string[]): Promise<string> {
     await project.write({
       'compose.yaml': text ?? (await caseOf(name)),
       'compose.override.yaml': JSON.stringify({ name, ...override }),
     });
-    return (await project.must('up', '--timeout', '2m')).stderr;
+    return (await project.must('up', '--timeout', '2m', ...flags)).stderr;
   }
 
   /** The newest container of a service. */
@@ -111,8 +111,10 @@ describe('what the containers of Compose projects see', function () {
   it('files: those that come late are named, with commands that mount them', async () => {
     await up('late-file');
     await project.write({ 'server.pem': 'key ', 'conf.d/site': 'site' });
-    const claims = (await up('late-file')).match(/(?<=skein delete pvc )\S+/g) ?? [];
-    assert.equal(claims.length, 2);
+    const claims = (await up('late-file', {}, undefined, '--accept')).match(/(?<=skein delete pvc )\S+/g) ?? [];
+    // A directory's files are merged into its volume, so only the file needs the commands.
+    assert.equal(claims.length, 1);
+    await prints('late-file', 'app', 'cat /etc/conf.d/site', 'site');
     await project.must('down');
     await cluster.kubectlMust(1, ['-n', 'late-file', 'delete', 'pvc', ...claims]);
     await up('late-file');
@@ -122,13 +124,13 @@ describe('what the containers of Compose projects see', function () {
   it("files: a volume's default name means the same volume, and another name is warned of", async () => {
     const text = await caseOf('pinned-name');
     await cluster.lab.docker(1, 'volume', 'create', 'shop_rows');
-    assert.match(await up('shop', {}, text), /--import/);
+    assert.match(await up('shop', {}, text, '--accept'), /--import/);
     await inside('shop', 'db', 'echo row >/data/row');
     await up('shop', { volumes: { rows: { name: 'shop_rows' } } }, text);
     await prints('shop', 'db', 'cat /data/row', 'row');
     await project.must('down');
     assert.match(
-      await up('shop', { volumes: { rows: { name: 'other' } } }, text),
+      await up('shop', { volumes: { rows: { name: 'other' } } }, text, '--accept'),
       /none of these mounts the volume rows/,
     );
   });

@@ -94,7 +94,10 @@ describe('the commands of a Compose project', function () {
     const app = { ...common, command, stop_grace_period: '20s', depends_on: ['db'] };
     await write('order', { db, app, agent: { ...common, deploy: { mode: 'global' } } }, { rows: {} });
     await cluster.lab.docker(1, 'volume', 'create', 'order_rows');
-    assert.match(await type('up -d'), /Docker has the volume order_rows.*--import[^]*has one machine, so .* no copy/);
+    assert.match(
+      await type('up -d --accept'),
+      /Docker has the volume order_rows.*--import[^]*has one machine, so .* no copy/,
+    );
     await inside('db', 'echo photo >/photos/one');
     await type('stop');
     assert.equal(await type('ps -q'), '');
