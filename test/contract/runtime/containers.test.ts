@@ -213,6 +213,29 @@ for (const kind of ['containerd', 'docker'] as const) {
       assert.deepEqual(await Promise.all(codes), [3, 3]);
     });
 
+    for (const shareProcessNamespace of [false, true])
+      it(`ends a command with its container, in ${shareProcessNamespace ? "the pod's" : 'its own'} process namespace`, async () => {
+        const pod = await runtime.runSandbox({ ...podOf(`ending-${shareProcessNamespace}`), shareProcessNamespace });
+        const command = ['sh', '-c', 'until [ -e /go ]; do usleep 20000; done'];
+        const id = await runtime.createContainer({ ...containerIn(pod, IMAGE, 'ending'), command });
+        await runtime.startContainer(id);
+        let bytes = 0;
+        // The container stops while some of the output still waits for this reader.
+        const take = async (data: Uint8Array) => {
+          if (bytes === 0) await systemClock.sleep(3_000);
+          bytes += data.length;
+        };
+        const code = await runtime.exec(id, {
+          command: ['sh', '-c', 'head -c 60000 /dev/zero; touch /go; sleep 600'],
+          tty: false,
+          stdin: undefined,
+          onStdout: take,
+          onStderr: take,
+          signal: AbortSignal.timeout(30_000),
+        });
+        assert.deepEqual({ code, bytes }, { code: 137, bytes: 60_000 });
+      });
+
     if (kind === 'docker') return;
 
     // Docker has had this since 23.0.

@@ -71,6 +71,7 @@ const EXIT_CODE_TRIES = 50;
 const EXIT_CODE_PAUSE_MS = 20;
 /** How long to wait for an abandoned command to start, so that it can be killed, in milliseconds. */
 const LATE_START_MS = 5 * 60_000;
+const KILLED = 137;
 
 /**
  * Runs a command in a container and resolves with its exit code. An abort closes the streams; the process stays by
@@ -95,19 +96,23 @@ export async function runExec(engine: DockerEngine, clock: Clock, id: string, op
     },
   );
   made.id = created.id;
+  const isForgotten = async () => (await isUnknown(engine, created.id)) && isStopped(engine, id);
   try {
     const start = { Detach: false, Tty: options.tty, hijack: true, stdin: true };
     const connection = await engine.call((_, cancellable) => created.start({ ...start, ...cancellable }), {
       code: 'ERR_EXEC',
     });
     const hasExited = async () => !(await stateOf(engine, created.id)).Running;
-    await relay(engine, clock, connection, { terminal: () => created, hasExited }, options);
+    await relay(engine, clock, connection, { terminal: () => created, hasExited, isForgotten }, options);
   } finally {
     if (options.signal.aborted && options.killOnAbort) await killExec(engine, clock, created.id);
   }
   options.signal.throwIfAborted();
   for (let tries = 0; tries < EXIT_CODE_TRIES; tries++) {
-    const state = await stateOf(engine, created.id);
+    const state = await stateOf(engine, created.id).catch(async (error: unknown) => {
+      if (await isForgotten()) return { Running: false, ExitCode: KILLED };
+      throw error;
+    });
     if (!state.Running && state.ExitCode !== null) return state.ExitCode;
     await clock.sleep(EXIT_CODE_PAUSE_MS, options.signal);
   }
@@ -127,6 +132,10 @@ const hasBegun = ({ Pid, ExitCode }: ExecState): boolean => Pid > 0 || ExitCode 
 const stateOf = (engine: DockerEngine, execId: string) =>
   engine.call<ExecState>((docker, cancellable) => docker.getExec(execId).inspect(cancellable));
 
+const isNotFound = (error: unknown) => error instanceof RuntimeError && error.code === 'ERR_NOT_FOUND';
+
+const isUnknown = (engine: DockerEngine, execId: string) => stateOf(engine, execId).then(() => false, isNotFound);
+
 /**
  * The engine has no call that kills a command, but it reports the command's process, which leads its own session. On a
  * busy machine the process may start long after the caller has stopped waiting.
@@ -140,7 +149,7 @@ async function killExec(engine: DockerEngine, clock: Clock, execId: string): Pro
       if (ExitCode !== null) return;
     } catch (error) {
       // The command went with its container; whatever else it is may pass.
-      if (error instanceof RuntimeError && error.code === 'ERR_NOT_FOUND') return;
+      if (isNotFound(error)) return;
     }
     await clock.sleep(backoffMs(attempt, { baseMs: EXIT_CODE_PAUSE_MS, maxMs: 1_000 }));
   }
@@ -184,10 +193,7 @@ export async function runAttach(
 const isStopped = (engine: DockerEngine, id: string): Promise<boolean> =>
   engine
     .call((docker, cancellable) => docker.getContainer(id).inspect(cancellable))
-    .then(
-      ({ State }) => !State.Running,
-      (error: unknown) => error instanceof RuntimeError && error.code === 'ERR_NOT_FOUND',
-    );
+    .then(({ State }) => !State.Running, isNotFound);
 
 /** What has the terminal: a container or an exec. */
 type Terminal = (docker: Docker) => { resize(options: object): Promise<unknown> };
@@ -195,6 +201,11 @@ type Terminal = (docker: Docker) => { resize(options: object): Promise<unknown> 
 interface Program {
   readonly terminal: Terminal;
   readonly hasExited: () => Promise<boolean>;
+  /**
+   * Where a pod shares its process namespace, a command is killed only after its container has exited. The engine has
+   * forgotten the command by then, and never closes its connection.
+   */
+  readonly isForgotten?: () => Promise<boolean>;
 }
 
 export const mainProcess = (engine: DockerEngine, id: string): Program => ({
@@ -217,6 +228,22 @@ async function readAheadAtExit(clock: Clock, program: Program, queue: OutputQueu
   }
 }
 
+const FORGOTTEN_POLL_MS = 1_000;
+
+/** Closes the connection of a forgotten program once all of its output is read. */
+async function closeIfForgotten(
+  clock: Clock,
+  { isForgotten }: Program,
+  { connection, queue, chunks }: { connection: Duplex; queue: OutputQueue; chunks: () => number },
+): Promise<void> {
+  while (isForgotten && !connection.destroyed) {
+    const [before, wasEmpty] = [chunks(), queue.isEmpty];
+    const isSilent = () => wasEmpty && chunks() === before && !connection.destroyed;
+    await clock.sleep(FORGOTTEN_POLL_MS);
+    if (isSilent() && (await isForgotten()) && isSilent()) connection.destroy();
+  }
+}
+
 /** Copies both ways until the engine closes its side. Rejects if the end of the output may be missing. */
 export async function relay(
   engine: DockerEngine,
@@ -235,10 +262,13 @@ export async function relay(
   const sizes = options.resize ? applySizes(engine, program.terminal, options.resize, ended.signal) : undefined;
   const queue = new OutputQueue(options.signal);
   void readAheadAtExit(clock, program, queue, ended.signal);
+  let chunks = 0;
+  void closeIfForgotten(clock, program, { connection, queue, chunks: () => chunks });
   const losses = new LossWatch(clock, program.hasExited);
   const stopWatching = losses.start();
   try {
     for await (const chunk of options.tty ? plain(connection) : demultiplex(connection)) {
+      chunks++;
       await losses.received(chunk.data.length);
       await queue.put(chunk.stream === 'stderr' ? options.onStderr : options.onStdout, chunk.data);
     }
