@@ -67,7 +67,8 @@ describe('the features of volumes, with a journal', function () {
   });
 
   it('grows', async () => {
-    const fill = 'dd if=/dev/urandom of=/data/large bs=1M count=90 conv=fsync && md5sum /data/large';
+    // A file that grows can reach about twice the claim's size before it is refused.
+    const fill = 'dd if=/dev/urandom of=/data/large bs=1M count=160 conv=fsync && md5sum /data/large';
     await assert.rejects(inside(fill), /quota exceeded/);
     await inside('rm /data/large');
     await project.up({ size: '256m' });
