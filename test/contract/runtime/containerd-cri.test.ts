@@ -22,6 +22,7 @@ import { archiveOf, containerIn, NO_NETWORK, podOf, removeAll, tarOf } from './f
 const INTENDED: readonly (readonly [RegExp, string])[] = [
   [/^.\.(?:ociVersion|annotations|linux\.cgroupsPath)/, 'names and versions of each runtime'],
   [/^\+\.process\.rlimits\[RLIMIT_NOFILE]/, 'the same limit of open files on every machine'],
+  [/^-\.mounts\[.*]\.options="rw"$/, "it makes runc 1.2 clear the source's flags, such as noexec"],
   [/^-\.linux\.resources\.cpu\.period=100000$/, "without a quota, the period is the kernel's default anyway"],
   [/^-\.linux\.seccomp\.architectures="SCMP_ARCH_X32"/, 'distributions disable x32, and it costs 10 ms per start'],
   [

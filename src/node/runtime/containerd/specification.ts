@@ -195,15 +195,16 @@ function baseMounts({ hostIpc, sharedMemory }: Place, privileged: boolean): obje
     { destination: '/sys/fs/cgroup', type: 'cgroup', source: 'cgroup', options: [...secure, 'relatime', mode] },
     shm === undefined
       ? { destination: '/dev/shm', type: 'tmpfs', source: 'shm', options: [...secure, 'mode=1777', 'size=65536k'] }
-      : { destination: '/dev/shm', type: 'bind', source: shm, options: ['rbind', 'rprivate', 'rw'] },
+      : { destination: '/dev/shm', type: 'bind', source: shm, options: ['rbind', 'rprivate'] },
   ];
 }
 
+/** Given `rw`, runc 1.2 and later clear the flags of the source, such as `noexec`, `nosuid` and `ro`. */
 const bindMount = ({ hostPath, containerPath, readOnly, recursive, propagation }: Mount) => ({
   destination: containerPath,
   type: 'bind',
   source: hostPath,
-  options: ['rbind', `r${propagation.replace(/^r/, '')}`, readOnly ? (recursive ? 'rro' : 'ro') : 'rw'],
+  options: ['rbind', `r${propagation.replace(/^r/, '')}`, ...(readOnly ? [recursive ? 'rro' : 'ro'] : [])],
 });
 
 /** What is mounted from the host besides the base mounts and the image's `VOLUME`s, in order. */

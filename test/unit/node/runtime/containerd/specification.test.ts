@@ -179,8 +179,8 @@ describe('what containerd is told of a container', () => {
       ['/etc/hostname', '/h'],
       ['/etc/resolv.conf', '/r'],
     ]);
-    assert.deepEqual(mounts.find(({ source }) => source === '/a')?.options, ['rbind', 'rslave', 'rw']);
-    assert.deepEqual(mounts.find(({ source }) => source === '/b')?.options, ['rbind', 'rprivate', 'rw']);
+    assert.deepEqual(mounts.find(({ source }) => source === '/a')?.options, ['rbind', 'rslave']);
+    assert.deepEqual(mounts.find(({ source }) => source === '/b')?.options, ['rbind', 'rprivate']);
     assert.equal(linux.rootfsPropagation, 'rslave');
   });
 
