@@ -220,6 +220,8 @@ describe('the operation of a Compose project on two hosts', function () {
   it('checks the files, copies files and sends a signal', async () => {
     assert.equal(await must('skein config --quiet'), '');
     assert.deepEqual((await must('skein config --services')).trim().split('\n').toSorted(), ['db', 'search', 'web']);
+    // The last rollback has returned when its new pods were ready.
+    await until(async () => !(await kubectl('get', 'pods')).includes('Terminating'));
     assert.equal(
       await must("skein ps --format '{{.Service}} {{.State}}'"),
       'db running\nsearch running\nweb running\nweb running\n',
