@@ -17,7 +17,8 @@ async function newSpace(first: string): Promise<number> {
     const kept = [];
     for (let i = 0; i < 1_000_000; i++) { kept.push({ i }); if (kept.length > 100_000) kept.length = 0; }
     console.log(v8.getHeapSpaceStatistics().find((one) => one.space_name === 'new_space').space_size);`;
-  const args = ['--import', SOURCES, '--input-type=module', '--eval', script];
+  // Node.js strips the types itself. The loader of the sources would grow the space before the flags are set.
+  const args = ['--input-type=module', '--eval', script];
   const { stdout, stderr } = await promisify(execFile)(process.execPath, args);
   assert.equal(stderr, '', 'every version of Node.js knows these flags');
   return Number(stdout);
